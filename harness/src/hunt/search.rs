@@ -289,7 +289,9 @@ impl<'a> Search<'a> {
             (Purpose::Search(..), _) if has_found => {}
             (_, Outlook::Invalid(_)) if !is_overdue => {}
             (Purpose::Search(..), Outlook::Invalid(run)) => {
-                self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt);
+                if !self.plan.planner.suspects_backlog(&active.spec, &run.causes) {
+                    self.cases.suspect(number, &active.spec, &run, &self.tally.stored.hunt);
+                }
             }
             (Purpose::Search(..), Outlook::StillWaiting(faults)) => {
                 self.cases.suspect_silences(number, &active.spec, &faults, waited);

@@ -14,10 +14,11 @@ use super::Planner;
 use crate::hunt::space::cards::{Card, pair};
 use crate::hunt::space::failovers::{Loss, longest_outage, lost_leaders};
 use crate::hunt::space::outline::Measurement;
+use crate::hunt::space::pace::may_have_backlog;
 use crate::hunt::space::{Shape, SingleNode};
 use crate::hunt::strategies::{Drawn, Observed};
 use crate::runner::{ChildRun, RunError};
-use crate::spec::SWARM;
+use crate::spec::{SWARM, TestSpec};
 
 /// The usual number of faults in the first round of a run.
 const FIRST_ROUND: usize = 2;
@@ -26,14 +27,14 @@ impl Planner<'_> {
     /// Records a run that has ended after this time. Returns `false` if it does not count because it only showed that
     /// something is impossible here, such as a single node or a power failure without FUSE.
     pub(crate) fn learn(&mut self, child: &ChildRun, causes: &[Cause], took: Duration) -> bool {
-        let Some(drawn) = child.spec.seed.and_then(|seed| self.active.remove(&seed)) else { return true };
+        let Some(mut drawn) = child.spec.seed.and_then(|seed| self.active.remove(&seed)) else { return true };
         let is_invalid = child.verdict(Valid::False).is_some();
         let mut counts = true;
         if !matches!(child.outcome, Err(RunError::Stopped)) {
             if self.exclude_impossible(child, &drawn) {
                 debug!(strategy = drawn.strategy, "a choice is impossible here, and is left out from now on");
                 counts = false;
-            } else if self.adjust_load(child, &drawn) {
+            } else if self.adjust_load(child, &mut drawn) {
                 debug!(strategy = drawn.strategy, "the load was unfair, and is changed from now on");
                 counts = false;
             } else {
@@ -53,6 +54,19 @@ impl Planner<'_> {
             let _ = std::fs::remove_file(schedule);
         }
         counts
+    }
+
+    /// Learns from a run that is overdue, and would have these violations. Returns whether they may be due to the load
+    /// of the first survey. A gentle survey then begins at once.
+    pub(crate) fn suspects_backlog(&mut self, spec: &TestSpec, causes: &[Cause]) -> bool {
+        let Some(drawn) = spec.seed.and_then(|seed| self.active.get_mut(&seed)) else { return false };
+        let (space, measures) = (&mut self.space, &mut drawn.outline.measures);
+        let has_only_rules = causes.iter().all(|cause| cause.signature.rule().is_some());
+        let may_repeat = has_only_rules && space.has_actions() && !space.is_given("rate");
+        if *measures == Some(Measurement::Survey) && may_repeat && space.pace.expect_backlog() {
+            *measures = Some(Measurement::OverdueSurvey);
+        }
+        *measures == Some(Measurement::OverdueSurvey)
     }
 
     /// If a run failed because of a choice that the hunt made, avoids that choice from now on and returns `true`.
@@ -95,7 +109,7 @@ impl Planner<'_> {
 
     /// Learns from the actions of a run. Returns whether it may have failed only because the hunt chose too high a
     /// load or too few actions, which it will not do again.
-    fn adjust_load(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
+    fn adjust_load(&mut self, child: &ChildRun, drawn: &mut Drawn) -> bool {
         let space = &mut self.space;
         if !space.has_actions() || child.test_error().is_some() {
             return false;
@@ -104,8 +118,20 @@ impl Planner<'_> {
         let Some(Ok(data)) = child.run.as_ref().map(Run::load) else { return false };
         let anomalies = outcome.verdict.all_anomalies();
         let lacks_action = outcome.verdict.valid == Valid::Unknown && outcome.verdict.lacks(Subject::Action);
+        let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
+        if drawn.outline.measures == Some(Measurement::OverdueSurvey) {
+            if has_only_rules && may_have_backlog(&data.history) {
+                return true;
+            } else if space.shape == Shape::Unknown {
+                // It has ended before the gentle surveys, and takes their place.
+                space.pace.rule_out_backlog();
+                for other in self.active.values_mut() {
+                    other.outline.measures.take_if(|it| *it == Measurement::Survey);
+                }
+                drawn.outline.measures = Some(Measurement::Survey);
+            }
+        }
         if drawn.outline.measures == Some(Measurement::Survey) {
-            let has_only_rules = anomalies.iter().all(|anomaly| anomaly.kind == RuleTotals::ANOMALY);
             let may_repeat = has_only_rules && !space.is_given("rate");
             if may_repeat && space.pace.repeats_survey(&data.history, child.spec.time_limit) {
                 return true;

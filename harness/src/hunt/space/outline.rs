@@ -66,6 +66,8 @@ pub(crate) enum Measurement {
     Speed,
     /// The calls between services.
     Survey,
+    /// A survey that has waited for its rules for so long that a gentle one runs beside it.
+    OverdueSurvey,
     /// The time of a failover.
     Failover,
     /// Whether the system works with one node.

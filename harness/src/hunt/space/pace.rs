@@ -74,18 +74,28 @@ impl Pace {
     /// Whether a survey of this length is to be repeated. One that may have failed because of its backlog is repeated
     /// gently. It may also have met a bug, so the rate then rises again for as long as it can safely be doubled.
     pub(crate) fn repeats_survey(&mut self, history: &History, time: Duration) -> bool {
-        let broken = Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule());
-        let broken = BTreeSet::from_iter(broken.map(|(_, it)| it.rule.kind));
         let next = match self.gentle_rate {
-            None => (broken == [RuleKind::Eventually].into()).then_some(GENTLE_RATE),
+            None => may_have_backlog(history).then_some(GENTLE_RATE),
             Some(rate) => {
                 self.learn(history, time, false);
                 let safe = self.rate_max(time, true).unwrap_or_default().min(SURVEY_RATE);
-                (broken.is_empty() && !self.is_saturated && safe >= 2.0 * rate).then_some(safe)
+                (broken_kinds(history).is_empty() && !self.is_saturated && safe >= 2.0 * rate).then_some(safe)
             }
         };
         self.gentle_rate = next.or(self.gentle_rate);
         next.is_some()
+    }
+
+    /// Makes the next survey gentle before the first has its verdict. Returns `false` if that one already is.
+    pub(crate) fn expect_backlog(&mut self) -> bool {
+        let is_first = self.gentle_rate.is_none();
+        self.gentle_rate.get_or_insert(GENTLE_RATE);
+        is_first
+    }
+
+    /// Notes that the first survey has finished its work after all.
+    pub(crate) fn rule_out_backlog(&mut self) {
+        self.gentle_rate = None;
     }
 
     /// Learns how long the actions take.
@@ -155,6 +165,16 @@ impl Pace {
         let rate = if is_burst { self.finished * growth } else { modest.max(self.finished * OF_CAPACITY) };
         Some(if rate > 0.0 { (10.0 * rate).ceil() / 10.0 } else { self.survey_rate() })
     }
+}
+
+/// Whether a run has broken rules, all of which wait for work to be done.
+pub(crate) fn may_have_backlog(history: &History) -> bool {
+    broken_kinds(history) == [RuleKind::Eventually].into()
+}
+
+fn broken_kinds(history: &History) -> BTreeSet<RuleKind> {
+    let broken = Evaluation::all(history).into_iter().filter(|(_, it)| it.breaks_rule());
+    broken.map(|(_, it)| it.rule.kind).collect()
 }
 
 #[cfg(test)]

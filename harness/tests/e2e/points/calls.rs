@@ -6,7 +6,7 @@ use serde_json::Value;
 use squall_checkers::history::{RuleTotals, Standing};
 use squall_nemeses::CallAct;
 use squall_results::hunt::{Cause, Hunt, Outcome};
-use squall_results::{Run, Store};
+use squall_results::{Coverage, Run, Store};
 use squall_testkit::has;
 
 use super::{hits, json_lines, points};
@@ -463,9 +463,46 @@ fn the_runs_after_the_survey_are_long_enough_to_judge_a_slow_action() {
     assert_eq!([runs[0].outcome, runs[1].outcome], [Outcome::Unknown, Outcome::Valid], "{runs:#?}");
 }
 
+/// The first survey's rule holds once a second run has acted, and the second's never does.
+#[test]
+fn a_gentle_survey_begins_beside_one_that_is_overdue_and_the_first_to_end_well_counts() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let test = r#"
+import os, pathlib
+from squall import action, eventually, run
+
+runs = pathlib.Path("RUNS")
+runs.mkdir(exist_ok=True)
+own = runs / str(os.getpid())
+
+@action
+def pay(t):
+    own.touch()
+    t.http("POST", "front:7000/pay", t.unique())
+
+@eventually(within="2m")
+def another_run_acts(t):
+    files = sorted(runs.iterdir(), key=lambda file: file.stat().st_mtime)
+    assert len(files) > 1 and files[0] == own
+
+run()
+"#;
+    folder.write("test.py", test.replace("RUNS", &folder.results().with_file_name("runs").to_string_lossy()));
+    let is_done = |hunt: &Hunt| hunt.header.coverage.items(Coverage::CALLS).next().is_some();
+    let runs = hunt_with_jobs_until(&folder, "-j 2", is_done).runs;
+    assert_eq!((runs[0].outcome, runs.len()), (Outcome::Valid, 1), "{runs:#?}");
+}
+
 /// Hunts with one run at a time, until the stored hunt `is_done`.
 fn hunt_until(folder: &Folder, flags: &str, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
-    let args = format!("hunt -t app.toml --for 8m -j 1 {flags}");
+    hunt_with_jobs_until(folder, &format!("-j 1 {flags}"), is_done)
+}
+
+fn hunt_with_jobs_until(folder: &Folder, flags: &str, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
+    let args = format!("hunt -t app.toml --for 8m {flags}");
     let mut child = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
     let mut done = None;
     while done.is_none() && child.try_wait().unwrap().is_none() {
