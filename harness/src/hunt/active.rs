@@ -33,6 +33,11 @@ impl Purpose {
         }
     }
 
+    /// Whether it is a trial that has begun after the time limit. The hunt does not wait for it.
+    pub(super) fn fills_wait(&self) -> bool {
+        matches!(self, Purpose::Trial(trial) if trial.terms.fills_wait)
+    }
+
     pub(super) fn index(&self) -> usize {
         usize::from(matches!(self, Purpose::Trial(_)))
     }

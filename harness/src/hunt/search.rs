@@ -57,7 +57,7 @@ pub(crate) struct Plan<'a> {
     pub(crate) planner: Planner<'a>,
     /// The seed of all random choices.
     pub(crate) seed: u64,
-    /// The time limit, including the time before a resume. At the limit no new run starts, and those that are far from
+    /// The time limit, including the time before a resume. At the limit the search ends, and the runs that are far from
     /// their verdict are stopped. Without one, the hunt goes on until it can conclude.
     pub(crate) max: Option<Duration>,
     /// Limits the number of concurrent runs.
@@ -123,8 +123,7 @@ pub(crate) async fn hunt(
     loop {
         let began = clock.elapsed();
         let is_time_up = search.plan.max.is_some_and(|max| began >= max);
-        let is_cut_short = is_time_up && search.has_found() && !search.cases.awaits_verdict();
-        if search.is_over(began) || is_cut_short || result.is_err() {
+        if search.is_over(began) || is_time_up && !search.awaits_run() || result.is_err() {
             stop.request();
         } else if is_time_up {
             executor.wind_down();
@@ -136,8 +135,8 @@ pub(crate) async fn hunt(
                 std::mem::take(&mut search.search_stop).request();
             }
         }
-        while !stop.is_requested() && !is_time_up && result.is_ok() {
-            match search.next(began) {
+        while !stop.is_requested() && result.is_ok() {
+            match if is_time_up { search.next_beside_waits() } else { search.next(began) } {
                 Ok(Some((purpose, spec))) => {
                     begun += 1;
                     let (number, to_hunt) = (begun, to_hunt.clone());
@@ -333,6 +332,26 @@ impl<'a> Search<'a> {
         self.troubled >= ERRORS_IN_A_ROW_MAX
     }
 
+    /// Whether the hunt waits for an active run, although its time is up.
+    fn awaits_run(&self) -> bool {
+        self.active.values().any(|run| !run.purpose.fills_wait())
+            && (!self.has_found() || self.cases.awaits_verdict())
+    }
+
+    /// A trial for the time after the limit, if an earlier run is likely to keep the hunt waiting.
+    fn next_beside_waits(&mut self) -> Result<Option<(Purpose, TestSpec)>> {
+        let has_time = self.active.values().any(|run| !run.holds_place && !run.purpose.fills_wait());
+        if !has_time || !self.plan.capacity.admits(self.places()) {
+            return Ok(None);
+        }
+        let Some((mut trial, spec)) = self.cases.next(Urgency::Spare, &self.tally.stored, &mut self.rng)?
+        else {
+            return Ok(None);
+        };
+        trial.terms.fills_wait = true;
+        Ok(Some((Purpose::Trial(trial), spec)))
+    }
+
     /// The next run; `None` if an active run must end first.
     fn next(&mut self, now: Duration) -> Result<Option<(Purpose, TestSpec)>> {
         if self.examines_until.is_some_and(|until| now >= until) {
@@ -440,7 +459,7 @@ impl<'a> Search<'a> {
                 let before = faults(&self.tally.stored.hunt.header);
                 let is_stopped = matches!(child.outcome, Err(RunError::Stopped));
                 if is_stopped {
-                    self.cases.abandon(&trial);
+                    self.cases.abandon(&trial, &mut self.tally.stored.hunt.header);
                 }
                 let is_fair =
                     !is_stopped && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);

@@ -68,6 +68,8 @@ pub(crate) struct Terms {
     pub(crate) tests_recovery: bool,
     /// Whether the run is the control of one that waits. Like that run, it goes on when the runner winds down.
     pub(crate) only_passes_time: bool,
+    /// Whether the run begins although the runner winds down, to use the time for which others wait.
+    pub(crate) fills_wait: bool,
     /// Stops the run when it is no longer wanted.
     pub(crate) stop: Rc<Stop>,
     /// Gets the notices about the run's waits. A deterministic run has none, since it waits in virtual time.
@@ -170,7 +172,7 @@ impl<'a> Runner<'a> {
                 tokio::select! {
                     () = self.stop.requested() => {}
                     () = terms.stop.requested() => {}
-                    () = self.too_late(&spec, &is_past_faults), if !terms.only_passes_time => {}
+                    () = self.too_late(&spec, &is_past_faults), if !terms.only_passes_time && !terms.fills_wait => {}
                 }
             };
             let supervised = process.supervise(limit, self.grace(), stop, listener);
@@ -192,8 +194,8 @@ impl<'a> Runner<'a> {
             }
             doubtful = Some(child);
         }
-        let is_unwanted =
-            [&self.stop, &self.winding_down, &terms.stop].iter().any(|stop| stop.is_requested());
+        let is_too_late = self.winding_down.is_requested() && !terms.fills_wait;
+        let is_unwanted = is_too_late || self.stop.is_requested() || terms.stop.is_requested();
         let mut fresh = match is_unwanted {
             true => ChildRun::new(spec.clone(), self.store, ProcessEnd::stopped()),
             false => {

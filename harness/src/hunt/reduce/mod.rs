@@ -322,9 +322,14 @@ impl<'a> Cases<'a> {
     }
 
     /// Notes that a trial was stopped before its verdict.
-    pub(super) fn abandon(&mut self, trial: &Trial) {
-        if let Question::Silence(at) = trial.of {
-            self.silences[at].end(None);
+    pub(super) fn abandon(&mut self, trial: &Trial, header: &mut Header) {
+        match trial.of {
+            Question::Case(at, nth) => {
+                self.cases[at].case.withdraw(nth);
+                self.update_record(at, header);
+            }
+            Question::Sequel(at) => self.sequels[at].is_taken = false,
+            Question::Silence(at) => self.silences[at].end(None),
         }
     }
 

@@ -44,6 +44,7 @@ pub(super) struct Fake<'a> {
     /// The symptoms that pass by themselves.
     pub(super) passing: &'a [Bug],
     pub(super) stop: Stop,
+    pub(super) winding_down: Stop,
     /// The seeds of the runs that have begun.
     pub(super) seeds: &'a RefCell<Vec<u64>>,
 }
@@ -53,8 +54,11 @@ impl Executor for Fake<'_> {
         self.seeds.borrow_mut().extend(spec.seed);
         // The store's ids come from the real time. Trials share a seed, so one would reuse a deleted one's id.
         let id = format!("run-{:04}", self.seeds.borrow().len());
-        if tokio::time::timeout(spec.time_limit, self.stop.requested()).await.is_ok() {
-            return ended(spec, None);
+        tokio::select! {
+            biased;
+            () = self.stop.requested() => return ended(spec, None),
+            () = self.winding_down.requested(), if !terms.fills_wait => return ended(spec, None),
+            () = tokio::time::sleep(spec.time_limit) => {}
         }
         let early = self.store(&id, &spec, &[self.bugs, self.passing].concat())?;
         let early = record(&ended(spec.clone(), Some(early))?, Duration::ZERO);
@@ -64,7 +68,9 @@ impl Executor for Fake<'_> {
         if self.waits && !early.causes.is_empty() {
             let length = if child.anomaly().is_some() { LIMIT } else { SLOW };
             while waited < length {
-                tokio::time::sleep(NOTICE_EVERY).await;
+                if tokio::time::timeout(NOTICE_EVERY, self.stop.requested()).await.is_ok() {
+                    return ended(spec, None);
+                }
                 waited += NOTICE_EVERY;
                 let outlook = Some(Outlook::Invalid(Box::new(early.clone())));
                 listener(Notice::Waits { wait, waited, outlook });
@@ -75,7 +81,7 @@ impl Executor for Fake<'_> {
     }
 
     fn wind_down(&self) {
-        self.stop.request();
+        self.winding_down.request();
     }
 
     fn stop(&self) -> &Stop {

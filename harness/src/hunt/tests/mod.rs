@@ -86,6 +86,7 @@ impl FakeHunt {
             waits: self.waits,
             passing: &self.passing,
             stop: Default::default(),
+            winding_down: Default::default(),
             seeds: &self.seeds,
         };
         let clock =
@@ -164,6 +165,17 @@ async fn a_fault_after_which_the_symptom_passes_is_not_named_as_the_cause() {
     let passing = vec![Bug { needs: &["partition"], ..STALE }];
     let fake = FakeHunt { waits: true, passing, keep_going: true, clean_runs: 8, ..FakeHunt::new(&[STALE]) };
     assert_eq!(findings(&fake.until(240).await.unwrap()), ["stale-read: clock network"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn trials_use_the_time_for_which_the_last_runs_wait_and_do_not_prolong_it() {
+    let fake = FakeHunt { waits: true, keep_going: true, clean_runs: 8, ..FakeHunt::new(&[STALE]) };
+    let hunt = fake.until(60).await.unwrap();
+    // A run without a violation does not wait.
+    let is_late = |run: &&HuntRun| run.outcome == Outcome::Valid && run.after_s > 60.0;
+    let late = Vec::from_iter(hunt.runs.iter().filter(is_late));
+    assert!(!late.is_empty() && late.iter().all(|run| run.trial), "{late:#?}");
+    assert!(hunt.header.elapsed_s <= 60.0 + LIMIT.as_secs_f64(), "{}", hunt.header.elapsed_s);
 }
 
 #[tokio::test(start_paused = true)]

@@ -32,6 +32,14 @@ impl Case {
         }
     }
 
+    /// Forgets a trial that was stopped, so that it can be made again.
+    pub(in crate::hunt::reduce) fn withdraw(&mut self, trial: usize) {
+        if let Some((_, checkpoint)) = self.early.remove(&trial) {
+            self.experiments.retract(checkpoint);
+        }
+        self.experiments.miss(trial, Answer::Withdrawn);
+    }
+
     /// Whether each of the hits has a verdict.
     pub(in crate::hunt::reduce) fn is_confirmed(&self) -> bool {
         self.early.is_empty()

@@ -104,7 +104,7 @@ pub(super) enum Answer {
     Clean,
     /// The trial had no verdict, or ended at another violation.
     Void,
-    /// It was assumed because of a hit that has been taken back, or the test has changed since.
+    /// It was stopped, or assumed because of a hit that has been taken back, or the test has changed since.
     Withdrawn,
 }
 
