@@ -17,6 +17,9 @@ use crate::{PointHit, RunData, Suspicion};
 /// The maximum length of a call's name in a sentence.
 const NAME_CHARS: usize = 80;
 
+/// The beginning of the key of a call whose connection has stayed silent for ever.
+pub(crate) const SILENT: &str = "silent:";
+
 /// The effect of a fault on a call, in the order in which tables list them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Act {
@@ -63,6 +66,15 @@ pub(crate) fn rank(name: &str) -> impl Ord + use<> {
 pub fn parts(call: &str) -> Option<[&str; 3]> {
     let (link, name) = call.split_once(' ').unwrap_or((call, ""));
     link.split_once('>').map(|(from, to)| [from, to, name])
+}
+
+/// The key by which findings name the crash point or the call of the fault with this number. A silent connection has a
+/// key of its own, because a missing time-out is another bug than a mishandled error.
+pub(crate) fn key_of_fault(id: u64, journal: &[FaultEvent]) -> Option<String> {
+    let mut entries = journal.iter().filter(|event| event.id == id);
+    let (event, hit) = entries.find_map(|event| Some((event, PointHit::of(event)?)))?;
+    let is_silence = CallFault::of(event, journal).is_some_and(|fault| fault.is_silence());
+    Some(if is_silence { format!("{SILENT}{}", hit.key) } else { hit.key })
 }
 
 /// The name of a call on one line, shortened, and without the backquotes that would end a code span.

@@ -298,6 +298,18 @@ fn a_finding_names_the_call_that_its_runs_single_out() {
 }
 
 #[test]
+fn accepting_a_lost_call_does_not_accept_a_silent_connection_at_that_call_or_the_reverse() {
+    let runs = ["lose-request", "lose-request+forever"].map(|act| run(&[(act, POP, 2000)]));
+    for (accepted, point) in [POP, "silent:worker>redis BRPOP"].into_iter().enumerate() {
+        let seen = hunt(&runs[accepted..=accepted]);
+        let entry = seen.findings()[0].accepting(&seen);
+        assert_eq!(entry.point, point);
+        let matches = runs.each_ref().map(|data| entry.matches(&Cause::of_run(data)[0]));
+        assert_eq!(matches, [accepted == 0, accepted == 1]);
+    }
+}
+
+#[test]
 fn an_anomaly_of_a_workload_is_not_split_by_the_last_fault_and_stays_known() {
     let duplicate = |faults: &[Injected<'_>]| {
         let verdict = Verdict::of("queue", vec![Anomaly::new("duplicate", "13 is there twice", [1])]);

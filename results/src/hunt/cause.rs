@@ -15,7 +15,7 @@ use super::{Culprit, Need};
 use crate::anomalies::{
     CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss, without_edge,
 };
-use crate::calls::{most_suspect, only, parts};
+use crate::calls::{SILENT, key_of_fault, most_suspect, only, parts};
 use crate::report::{DESTROYS, Witnesses, dormant_damage, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, Suspicion, broken_evaluation, one_line};
 
@@ -204,9 +204,11 @@ impl Cause {
 
     /// The key of the crash point of one of its faults at calls.
     pub(super) fn key_of(&self, fault: &CallFault) -> Option<&String> {
-        self.points
-            .iter()
-            .find(|key| key.ends_with(&fault.call) && (**key != fault.call) == fault.is_at_reply())
+        let is_at_call = |key: &&String| {
+            let key = key.strip_prefix(SILENT).unwrap_or(key);
+            key.ends_with(&fault.call) && (key != fault.call) == fault.is_at_reply()
+        };
+        self.points.iter().filter(is_at_call).min_by_key(|key| key.starts_with(SILENT) != fault.is_silence())
     }
 
     /// The need for a class of faults, with the effects that it had in this run.
@@ -513,8 +515,7 @@ impl<'a> Blame<'a> {
         let points = suspects
             .iter()
             .filter(|it| !self.survived.contains(it))
-            .filter_map(point_of)
-            .map(|point| point.key);
+            .filter_map(|fault| key_of_fault(fault.id, &data.faults));
         let likeliest = self.likeliest.or(self.blamed.last().copied());
         Cause {
             signature,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::{Effects, FaultEvent, JournalEffects, faults};
 
 use super::{Finding, Hunt, HuntRun, Need, Signature, Status, reports_successes};
-use crate::PointHit;
+use crate::calls::key_of_fault;
 
 /// The clean runs with its trigger after which a finding is gone. A bug that shows in a quarter of such runs passes
 /// them all with a probability of about 5 %.
@@ -29,8 +29,7 @@ impl Injected {
         let (effects, mut injected) = (JournalEffects::new(journal), Injected::default());
         for fault in faults(journal, 0).iter().filter(|fault| fault.confirmed) {
             injected.classes.push(Need::of_fault(fault, &effects));
-            let hit = journal.iter().filter(|event| event.id == fault.id).find_map(PointHit::of);
-            injected.points.extend(hit.map(|hit| hit.key));
+            injected.points.extend(key_of_fault(fault.id, journal));
         }
         injected.classes.sort();
         injected.classes.dedup();
