@@ -15,9 +15,11 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use serde::Serialize;
+use squall_history::DeadLoop;
 use squall_history::fault_names::class;
 
 use super::inquiry::Evidence;
+use super::signature::GUESS;
 use super::{Cause, Hunt, HuntRun, Inquiry, Need, Sighting, Signature, Symptom};
 use crate::anomalies::LOST_WRITE;
 use crate::calls::only;
@@ -157,18 +159,26 @@ impl Finding {
         let without = (self.is_established || may_be_race).then(|| without.to_owned());
         let shown = if at_calls.is_some() { &signature.without_point() } else { signature };
         let clause = at_calls.or_else(|| Need::clause(&needs).or(without).filter(|_| has_faults));
-        shown.title_with(clause, is_new && (may_be_race || !self.is_established))
+        let is_guess = is_new && (may_be_race || !self.is_established);
+        // The line of a dead loop is its symptom, and not a quotation that may be cut off.
+        let is_loop = self.example(hunt).is_some_and(|(_, cause)| cause.kind == DeadLoop::ANOMALY);
+        match clause {
+            Some(clause) if is_loop => {
+                format!("{}, {clause}{}", self.symptom(hunt), if is_guess { GUESS } else { "" })
+            }
+            _ => shown.title_with(clause, is_guess),
+        }
     }
 
-    /// The faults besides the cause that were the only fault at a call in one of the runs, in words. They may be
-    /// other ways to trigger the same bug, or show other bugs that break the same rule.
+    /// The faults besides its cause and those of its variants that were the only fault at a call in one of the runs, in
+    /// words. They may be other ways to trigger the same bug, or show other bugs that break the same rule.
     pub(crate) fn other_causes(&self, hunt: &Hunt) -> BTreeSet<String> {
         if self.is_established && self.needs(hunt).is_empty() {
             return BTreeSet::new();
         }
-        let named = &self.story(hunt).cause;
+        let named = Vec::from_iter(self.with_variants().filter_map(|it| it.story(hunt).cause.as_ref()));
         let alone = self.runs(hunt).into_iter().filter_map(|(_, cause)| only(&cause.calls));
-        let is_other = |fault: &&CallFault| named.as_ref().is_none_or(|named| !named.is_like(fault));
+        let is_other = |fault: &&CallFault| !named.iter().any(|named| named.is_like(fault));
         alone.filter(is_other).map(CallFault::between_services).collect()
     }
 

@@ -17,6 +17,9 @@ const DATE_WORDS: [&str; 19] = [
 /// The maximum length of a log line in a title.
 const TITLE_LOG_CHARS: usize = 100;
 
+/// Follows a cause that trials have not established.
+pub(super) const GUESS: &str = " (a guess)";
+
 /// The identity of a finding. An empty field matches everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default)]
@@ -94,7 +97,7 @@ impl Signature {
             title += &format!(", with {}", list(&self.operations));
         }
         if is_guess && names_faults {
-            title += " (a guess)";
+            title += GUESS;
         }
         title + &self.line_in_title()
     }

@@ -395,6 +395,22 @@ mod tests {
     }
 
     #[test]
+    fn a_dead_loop_is_titled_with_its_symptom_first_and_names_the_fault_of_a_variant_once() {
+        let dead = Cause { calls: traced("a>b POLL"), ..dead("a timer of a no longer calls b") };
+        let calls = vec![CallFault { act: "lose-request".into(), ..traced("a>b POLL").remove(0) }];
+        let broken = Cause { signature: Signature::of_rule("sent"), calls, ..Cause::default() };
+        let runs = [dead, broken].map(|cause| HuntRun { causes: vec![cause], ..HuntRun::default() });
+        let hunt = hunt(runs, &[]);
+        let mut findings = hunt.findings();
+        let title = findings[0].title(&hunt);
+        let expected = "not-recovered: a timer of a no longer calls b, after the call `POLL` from a to b was";
+        assert!(title.starts_with(expected) && title.ends_with("(a guess)"), "{title}");
+        let variant = findings.remove(1);
+        findings[0].absorb(variant);
+        assert_eq!(findings[0].other_causes(&hunt), BTreeSet::new());
+    }
+
+    #[test]
     fn loops_and_rules_that_fail_together_after_one_fault_are_one_finding() {
         let broken = Cause { signature: Signature::of_rule("billed"), ..Cause::default() };
         let findings = |causes_of_last: Vec<Cause>, fault_of_last: &str| {

@@ -333,7 +333,7 @@ fn details(finding: &FindingView<'_>, seen: &Seen<'_>, links: Links) -> Markup {
             ul {
                 @for variant in &finding.variants {
                     li {
-                        (variant.title) ", in " (variant.counted) "."
+                        (prose(&printable(&variant.title))) ", in " (variant.counted) "."
                         @if let Some(example) = &variant.example { (report_link(example, links)) }
                     }
                 }
