@@ -338,10 +338,11 @@ impl<'a> Search<'a> {
             && (!self.has_found() || self.cases.awaits_verdict())
     }
 
-    /// A trial for the time after the limit, if an earlier run is likely to keep the hunt waiting.
+    /// A trial for the time after the limit, if an earlier run is likely to keep the hunt waiting. A hunt that stops
+    /// at its finding makes none, because it would wait for their hits.
     fn next_beside_waits(&mut self) -> Result<Option<(Purpose, TestSpec)>> {
         let has_time = self.active.values().any(|run| !run.holds_place && !run.purpose.fills_wait());
-        if !has_time || !self.plan.capacity.admits(self.places()) {
+        if !has_time || self.has_found() || !self.plan.capacity.admits(self.places()) {
             return Ok(None);
         }
         let Some((mut trial, spec)) = self.cases.next(Urgency::Spare, &self.tally.stored, &mut self.rng)?

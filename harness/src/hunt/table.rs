@@ -31,7 +31,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Creates the table for a search that starts no run after `max`.
+    /// Creates the table for a search that ends after `max`.
     pub(crate) fn new(title: String, max: Option<Duration>, quiet: bool) -> Table {
         let target = if quiet { ProgressDrawTarget::hidden() } else { ProgressDrawTarget::stderr_with_hz(5) };
         let bar = ProgressBar::with_draw_target(None, target);

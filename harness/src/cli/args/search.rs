@@ -13,7 +13,7 @@ use crate::spec::values::{parse_duration, parse_duration_or_zero, parse_rate, pa
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Search")]
 pub(crate) struct HuntArgs {
-    /// Start no more runs after this time. By default the hunt goes on until it has tested enough for a pass.
+    /// Search no further after this time. By default the hunt goes on until it has tested enough for a pass.
     #[arg(long = "for", env = "SQUALL_FOR", value_name = "TIME", value_parser = parse_duration)]
     pub(crate) max: Option<Duration>,
     /// Number of parallel runs, besides those that only wait; by default 3 to 12 per processor, and one over ssh.

@@ -326,7 +326,10 @@ impl<'a> Cases<'a> {
         match trial.of {
             Question::Case(at, nth) => {
                 self.cases[at].case.withdraw(nth);
-                self.update_record(at, header);
+                // Taking back an overdue hit also takes back conclusions, which the record may have from earlier ones.
+                if self.cases[at].case.experiments.is_established() {
+                    self.update_record(at, header);
+                }
             }
             Question::Sequel(at) => self.sequels[at].is_taken = false,
             Question::Silence(at) => self.silences[at].end(None),

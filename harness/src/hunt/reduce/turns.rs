@@ -135,7 +135,7 @@ impl Cases<'_> {
             && !examined.is_done
             && examined.basis != Basis::Cleared
             // A lead is dropped unless its first trial shows the violation.
-            && (!examined.is_lead || own.begun() == 0 || own.rate().0 > 0)
+            && (!examined.is_lead || own.is_untried() || own.rate().0 > 0)
             && examined.trials() < self.trials_max
             && !examined.lacks_load()
             && !self.awaits_others(examined)

@@ -5,8 +5,8 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use squall_checkers::history::{RuleTotals, Standing};
 use squall_nemeses::CallAct;
-use squall_results::hunt::{Cause, Hunt, Outcome};
-use squall_results::{Coverage, Run, Store};
+use squall_results::hunt::{Cause, Hunt, HuntRun, Outcome};
+use squall_results::{Run, Store};
 use squall_testkit::has;
 
 use super::{hits, json_lines, points};
@@ -463,37 +463,45 @@ fn the_runs_after_the_survey_are_long_enough_to_judge_a_slow_action() {
     assert_eq!([runs[0].outcome, runs[1].outcome], [Outcome::Unknown, Outcome::Valid], "{runs:#?}");
 }
 
-/// The first survey's rule holds once a second run has acted, and the second's never does.
 #[test]
-fn a_gentle_survey_begins_beside_one_that_is_overdue_and_the_first_to_end_well_counts() {
+fn a_gentle_survey_begins_beside_one_that_is_overdue_and_the_first_to_pass_counts() {
     if !has(&["python3"]) {
         return;
     }
-    let folder = services(&["front"], "front");
+    // The rule holds in only one of two runs, and only if both are active.
     let test = r#"
-import os, pathlib
+import pathlib, time
 from squall import action, eventually, run
 
-runs = pathlib.Path("RUNS")
-runs.mkdir(exist_ok=True)
-own = runs / str(os.getpid())
+marks = pathlib.Path("MARKS")
+own = marks / str(time.time_ns())
 
 @action
 def pay(t):
+    marks.mkdir(exist_ok=True)
     own.touch()
     t.http("POST", "front:7000/pay", t.unique())
 
 @eventually(within="2m")
-def another_run_acts(t):
-    files = sorted(runs.iterdir(), key=lambda file: file.stat().st_mtime)
-    assert len(files) > 1 and files[0] == own
+def another_run_is_active(t):
+    own.touch()
+    first, *later = sorted(marks.iterdir())
+    assert later and first.stat().st_mtime_ns > int(later[0].name) and (own == first) == FIRST_PASSES
 
 run()
 "#;
-    folder.write("test.py", test.replace("RUNS", &folder.results().with_file_name("runs").to_string_lossy()));
-    let is_done = |hunt: &Hunt| hunt.header.coverage.items(Coverage::CALLS).next().is_some();
-    let runs = hunt_with_jobs_until(&folder, "-j 2", is_done).runs;
-    assert_eq!((runs[0].outcome, runs.len()), (Outcome::Valid, 1), "{runs:#?}");
+    for first_passes in ["True", "False"] {
+        let folder = services(&["front"], "front");
+        let marks = folder.path().join("marks");
+        let test = test.replace("MARKS", &marks.to_string_lossy()).replace("FIRST_PASSES", first_passes);
+        folder.write("test.py", test);
+        let survey = hunt_with_jobs_until(&folder, "-j 2", |hunt| !hunt.runs.is_empty()).runs.remove(0);
+        assert_eq!(
+            (&*survey.strategy, survey.outcome),
+            (HuntRun::CALIBRATION, Outcome::Valid),
+            "{survey:#?}"
+        );
+    }
 }
 
 /// Hunts with one run at a time, until the stored hunt `is_done`.

@@ -211,6 +211,23 @@ fn one_trial_establishes_the_outage_at_which_a_loop_has_stopped_but_not_that_of_
 }
 
 #[test]
+fn a_trial_that_was_stopped_counts_for_nothing_and_is_made_again() {
+    let culprit = Some(Culprit { kind: "pause".into(), phase: 0, point: None });
+    let cause =
+        Cause { kind: DeadLoop::ANOMALY.into(), culprit, ..broken("sent", &["kill", "pause", "clock"]) };
+    for was_overdue in [false, true] {
+        let (mut case, begin) = opened(THREE, &cause);
+        let first = begin(&mut case).unwrap();
+        if was_overdue {
+            case.learn_early(first.nth, &showing(&[&cause]), 100);
+        }
+        case.withdraw(first.nth);
+        assert!(case.is_confirmed() && case.experiments.is_untried() && !case.experiments.is_established());
+        assert_eq!(begin(&mut case).unwrap().test.faults(), first.test.faults());
+    }
+}
+
+#[test]
 fn a_trial_of_another_form_counts_only_if_it_shows_the_violation_and_then_gives_the_test_its_form() {
     let cause = broken("sent", &["kill", "pause", "clock"]);
     let (mut case, _) = opened(THREE, &cause);

@@ -301,6 +301,10 @@ impl Experiments {
         self.trials.iter().filter(|(_, answer)| *answer != Answer::Withdrawn)
     }
 
+    pub(super) fn is_untried(&self) -> bool {
+        self.valid_trials().next().is_none()
+    }
+
     pub(super) fn has_hit(&self) -> bool {
         self.trials.iter().any(|(_, answer)| *answer == Answer::Hit)
     }
