@@ -495,7 +495,10 @@ run()
         let marks = folder.path().join("marks");
         let test = test.replace("MARKS", &marks.to_string_lossy()).replace("FIRST_PASSES", first_passes);
         folder.write("test.py", test);
-        let survey = hunt_with_jobs_until(&folder, "-j 2", |hunt| !hunt.runs.is_empty()).runs.remove(0);
+        // A survey with a given rate is not repeated.
+        let mut squall = folder.command(SQUALL);
+        squall.env_remove("SQUALL_RATE").args("hunt -t app.toml --for 8m -j 2".split(' '));
+        let survey = run_until(squall, &folder, |hunt| !hunt.runs.is_empty()).runs.remove(0);
         assert_eq!(
             (&*survey.strategy, survey.outcome),
             (HuntRun::CALIBRATION, Outcome::Valid),
@@ -506,12 +509,13 @@ run()
 
 /// Hunts with one run at a time, until the stored hunt `is_done`.
 fn hunt_until(folder: &Folder, flags: &str, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
-    hunt_with_jobs_until(folder, &format!("-j 1 {flags}"), is_done)
+    let mut squall = folder.command(SQUALL);
+    squall.args(format!("hunt -t app.toml --for 8m -j 1 {flags}").split(' '));
+    run_until(squall, folder, is_done)
 }
 
-fn hunt_with_jobs_until(folder: &Folder, flags: &str, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
-    let args = format!("hunt -t app.toml --for 8m {flags}");
-    let mut child = folder.command(SQUALL).args(args.split(' ')).spawn().unwrap();
+fn run_until(mut hunt: std::process::Command, folder: &Folder, is_done: impl Fn(&Hunt) -> bool) -> Hunt {
+    let mut child = hunt.spawn().unwrap();
     let mut done = None;
     while done.is_none() && child.try_wait().unwrap().is_none() {
         std::thread::sleep(std::time::Duration::from_millis(500));
