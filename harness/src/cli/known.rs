@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use squall_checkers::Unknown;
 use squall_checkers::history::text::{count, printable};
 use squall_results::Store;
-use squall_results::hunt::{Finding, Hunt, Known, KnownFile, Status, fault_classes};
+use squall_results::hunt::{Finding, Hunt, Known, KnownFile, Signature, Status, fault_classes};
 use squall_targets::agent::points::current_key;
 
 use super::args::{KnownArgs, KnownCommand};
@@ -103,18 +103,44 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Kn
             "--reason: say why the finding is accepted, for those who read the file".to_owned()
         ));
     }
-    let (hunt, finding) = crate::hunt::finding(id, store)?;
-    let entry = add_entry(file, &hunt, &finding, reason)?;
-    for variant in &finding.variants {
-        eprint!("also {}: ", variant.signature.title());
-        add_entry(file, &hunt, variant, reason)?;
+    let (mut hunt, finding) = crate::hunt::finding(id, store)?;
+    let mut entries = Vec::new();
+    for own in finding.with_variants() {
+        let is_known = own.status == Status::Known;
+        for signature in if is_known { vec![own.signature.clone()] } else { own.accepting(&hunt) } {
+            if !entries.is_empty() {
+                eprint!("also {}: ", signature.title());
+            }
+            entries.push(add_entry(file, &hunt, own, signature, reason)?);
+        }
     }
-    Ok(entry)
+    hunt.header.known.extend(entries.iter().cloned());
+    tell_leftovers(&hunt, &finding);
+    Ok(entries.swap_remove(0))
 }
 
-fn add_entry(file: &mut KnownFile, hunt: &Hunt, finding: &Finding, reason: &str) -> Result<Known> {
-    let (target, is_known) = (&hunt.header.target, finding.status == Status::Known);
-    let signature = if is_known { finding.signature.clone() } else { finding.accepting(hunt) };
+/// Says how many runs of an accepted finding still show a new one.
+fn tell_leftovers(hunt: &Hunt, accepted: &Finding) {
+    let findings = hunt.findings();
+    let new = findings.iter().filter(|it| it.status == Status::New).flat_map(Finding::with_variants);
+    let new = Vec::from_iter(new.flat_map(|it| it.sightings(hunt)));
+    if let left @ 1.. = accepted.sightings(hunt).filter(|seen| new.contains(seen)).count() {
+        eprintln!(
+            "not accepted: {} of this finding with other faults; a hunt reports them as new, since they may show \
+             another bug",
+            count(left, "run")
+        );
+    }
+}
+
+fn add_entry(
+    file: &mut KnownFile,
+    hunt: &Hunt,
+    finding: &Finding,
+    signature: Signature,
+    reason: &str,
+) -> Result<Known> {
+    let target = &hunt.header.target;
     let path = file.path.display().to_string();
     let is_same = |it: &&Known| it.applies_to(target) && it.signature() == signature;
     if let Some(entry) = file.entries.iter().find(is_same) {

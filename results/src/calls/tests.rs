@@ -302,10 +302,29 @@ fn accepting_a_lost_call_does_not_accept_a_silent_connection_at_that_call_or_the
     let runs = ["lose-request", "lose-request+forever"].map(|act| run(&[(act, POP, 2000)]));
     for (accepted, point) in [POP, "silent:worker>redis BRPOP"].into_iter().enumerate() {
         let seen = hunt(&runs[accepted..=accepted]);
-        let entry = seen.findings()[0].accepting(&seen);
+        let entry = seen.findings()[0].accepting(&seen).remove(0);
         assert_eq!(entry.point, point);
         let matches = runs.each_ref().map(|data| entry.matches(&Cause::of_run(data)[0]));
         assert_eq!(matches, [accepted == 0, accepted == 1]);
+    }
+}
+
+/// Regression: the entry of a guess accepted its rule after every fault at any call, or left some of its runs new.
+#[test]
+fn accepting_a_guess_accepts_each_of_its_runs_and_no_fault_at_another_call() {
+    let (charge, commit, pop) = (("lose-reply", CHARGE, 2000), ("error", COMMIT, 3000), ("error", POP, 4000));
+    let unseen = Cause::of_run(&run(&[("error", "api>redis SET", 2000)])).remove(0);
+    for (runs, entries) in [
+        (&[&[charge, commit][..]][..], 1),
+        (&[&[charge, commit], &[charge, commit, pop]], 1),
+        (&[&[charge], &[commit, pop]], 2),
+    ] {
+        let mut seen = hunt(&Vec::from_iter(runs.iter().map(|faults| run(faults))));
+        let signatures = seen.findings()[0].accepting(&seen);
+        assert_eq!(signatures.len(), entries, "{signatures:?}");
+        assert!(signatures.iter().all(|signature| !signature.matches(&unseen)), "{signatures:?}");
+        seen.header.known = signatures.into_iter().map(|it| Known::new("", it, "reported")).collect();
+        assert!(seen.findings().iter().all(|finding| finding.status == Status::Known), "{runs:?}");
     }
 }
 

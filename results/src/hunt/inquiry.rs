@@ -504,7 +504,7 @@ pub(super) mod tests {
         let (kill, cut, clock) = (("kill", 12, 13), ("partition", 14, 15), ("clock", 16, 17));
         let seen = hunt([lost(&[kill, cut]), lost(&[kill, cut, clock])], &[]);
         let [guess] = &seen.findings()[..] else { panic!("{:?}", titles(&seen)) };
-        let entry = guess.accepting(&seen);
+        let [entry] = &guess.accepting(&seen)[..] else { panic!("one entry has both runs") };
         assert_eq!(entry.faults, ["kill", "network"]);
         assert!(seen.runs.iter().all(|run| entry.matches(&run.causes[0])));
         assert!(!entry.matches(&lost(&[kill]).causes[0]));

@@ -1,5 +1,6 @@
 //! The file of known findings, which users edit and commit.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use squall_history::{RuleTotals, fault_names};
 
 use super::signature::{Signature, log_pattern};
-use super::{Finding, Hunt, Need};
+use super::{Cause, Finding, Hunt, Need, Symptom};
+use crate::CallFault;
 use crate::store::files;
 
 /// The first lines of a new file.
@@ -93,35 +95,74 @@ impl Known {
 }
 
 impl Finding {
-    /// The signature that accepts this bug and as little else as is known: its symptom, and the faults and the call
-    /// that it needs. It has no crash point at a file, because the next hunt may reach the same bug at a neighbouring
-    /// point, or with a fault at a random time. Any fault may be the cause of a guess, so its signature has all the
-    /// classes that its runs have in common.
-    pub fn accepting(&self, hunt: &Hunt) -> Signature {
-        let (mut signature, needs) = (self.signature.without_point(), Need::essential(&self.needs(hunt)));
-        let has_faults =
-            !needs.is_empty() && self.runs(hunt).iter().all(|(_, cause)| !cause.suspects.is_empty());
-        // An error line identifies its defect.
-        let Some((_, example)) = self.example(hunt).filter(|(_, cause)| has_faults && cause.line.is_empty())
-        else {
-            return signature;
-        };
-        let call = self.story(hunt).cause.as_ref();
-        let call =
-            call.filter(|call| needs.iter().any(|need| need.class() == fault_names::class(&call.kind)));
-        signature.point = call.and_then(|call| example.key_of(call)).cloned().unwrap_or_default();
-        if signature.faults.is_empty() {
-            let classes: BTreeSet<String> = needs.iter().map(|need| need.class().to_owned()).collect();
-            signature.faults = classes.into_iter().filter(|class| example.suspects.contains(class)).collect();
+    /// The signatures that accept this bug and as little else as is known. The first has its symptom, and the faults
+    /// and the call that it needs. It has no crash point at a file, because the next hunt may reach the same bug at a
+    /// neighbouring point, or with a fault at a random time.
+    ///
+    /// Any fault may be the cause of a guess, so its first signature has all the classes that its runs have in common,
+    /// and a call of its simplest run. Each run that is then left over gets a signature of its own.
+    pub fn accepting(&self, hunt: &Hunt) -> Vec<Signature> {
+        let mut first = self.signature.without_point();
+        let Some(example) = self.example_with_faults(hunt) else { return vec![first] };
+        let (needs, symptom) = (Need::essential(&self.needs(hunt)), Symptom::of_known(&first));
+        let causes = Vec::from_iter(self.runs(hunt).into_iter().map(|(_, cause)| cause));
+        let mut classes = BTreeSet::from_iter(first.faults.iter().map(String::as_str));
+        if classes.is_empty() {
+            let needed = needs.iter().map(Need::class);
+            classes.extend(needed.filter(|class| example.suspects.iter().any(|it| it == class)));
         }
         if !self.is_established {
-            let runs = self.runs(hunt);
-            let is_common = |class: &&String| runs.iter().all(|(_, cause)| cause.suspects.contains(class));
-            signature.faults.extend(example.suspects.iter().filter(is_common).cloned());
-            signature.faults.sort();
-            signature.faults.dedup();
+            let is_common = |class: &&String| causes.iter().all(|cause| cause.suspects.contains(class));
+            classes.extend(example.suspects.iter().filter(is_common).map(String::as_str));
         }
-        signature
+        first.faults = classes.into_iter().map(str::to_owned).collect();
+        let is_needed =
+            |call: &CallFault| needs.iter().any(|it| it.class() == fault_names::class(&call.kind));
+        if let Some(key) = self.needed_call(hunt) {
+            first.point.clone_from(key);
+        } else if !self.is_established || example.calls.iter().any(is_needed) {
+            first = self.at_narrowest_call(first, example, hunt);
+        }
+        let mut signatures = vec![first];
+        for cause in causes.into_iter().filter(|cause| !self.is_established && symptom.is_shown_by(cause)) {
+            if !signatures.iter().any(|signature| signature.matches(cause)) {
+                let own = Signature { faults: cause.suspects.clone(), ..cause.signature.without_point() };
+                signatures.push(self.at_narrowest_call(own, cause, hunt));
+            }
+        }
+        signatures
+    }
+
+    /// The key of the call at which it needs a fault, if its runs single one out.
+    pub(super) fn needed_call<'a>(&self, hunt: &'a Hunt) -> Option<&'a String> {
+        let (example, call) = (self.example_with_faults(hunt)?, self.story(hunt).cause.as_ref()?);
+        let needs = Need::essential(&self.needs(hunt));
+        example
+            .key_of(call)
+            .filter(|_| needs.iter().any(|need| need.class() == fault_names::class(&call.kind)))
+    }
+
+    /// The violation of its example, if faults tell its defect from others. An error line does that by itself.
+    fn example_with_faults<'a>(&self, hunt: &'a Hunt) -> Option<&'a Cause> {
+        let (_, example) = self.example(hunt)?;
+        let has_faults = !self.needs(hunt).is_empty()
+            && self.runs(hunt).iter().all(|(_, cause)| !cause.suspects.is_empty());
+        (has_faults && example.line.is_empty()).then_some(example)
+    }
+
+    /// Confines a signature to one of the most suspect calls of a violation, if that has any. Without a call it would
+    /// accept the faults at all others. The best accepts the fewest runs of other findings, and the most of this one.
+    fn at_narrowest_call(&self, signature: Signature, cause: &Cause, hunt: &Hunt) -> Signature {
+        let own = self.run_indices();
+        let breadth = |narrow: &Signature| {
+            let matching =
+                (0..hunt.runs.len()).filter(|&at| hunt.runs[at].causes.iter().any(|it| narrow.matches(it)));
+            let (owns, others): (Vec<_>, Vec<_>) = matching.partition(|at| own.contains(at));
+            (others.len(), Reverse(owns.len()))
+        };
+        let keys = cause.chief_suspects().filter_map(|call| cause.key_of(call));
+        let narrowed = keys.map(|key| Signature { point: key.clone(), ..signature.clone() });
+        narrowed.min_by_key(breadth).unwrap_or(signature)
     }
 }
 

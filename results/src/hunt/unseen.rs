@@ -71,7 +71,7 @@ impl Trigger {
         workloads.dedup();
         Trigger {
             faults: Need::essential(&finding.needs(hunt)),
-            point: finding.accepting(hunt).point,
+            point: finding.needed_call(hunt).cloned().unwrap_or_default(),
             workloads,
         }
     }

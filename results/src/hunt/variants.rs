@@ -36,7 +36,7 @@ impl Finding {
         [self].into_iter().chain(&self.variants)
     }
 
-    fn run_indices(&self) -> BTreeSet<usize> {
+    pub(super) fn run_indices(&self) -> BTreeSet<usize> {
         self.hits.iter().map(|&(run, _)| run).collect()
     }
 
