@@ -183,17 +183,19 @@ impl Hunt {
 
     /// Whether each established test of a broken rule has one fault, at a call at which a loop has died while that rule
     /// broke. The test may be too short to know the loop, so another run may show this. A fault in the trace of the
-    /// failing action may do harm without the loop, and only its own test counts.
+    /// failing action may do harm without the loop, and only the rule's own tests count.
     fn needs_end_of_loop(&self, rule: &Finding, dead: &Finding) -> bool {
         let runs = rule.run_indices();
+        let established = || rule.inquiries(self).filter(|it| it.is_established);
+        let is_test = |run: usize| established().any(|it| it.smallest.run == self.runs[run].id);
         let ends_loop = |trials: &Inquiry| {
-            let Some((test, cause)) = self.sighted(&trials.smallest) else { return false };
+            let Some((_, cause)) = self.sighted(&trials.smallest) else { return false };
             let Some(fault) = only(&cause.calls).filter(|_| trials.faults.len() == 1) else { return false };
             // A call that fails before it takes effect is the same to its caller, however it fails.
             let is_alike =
                 |other: &CallFault| other.call == fault.call && other.is_at_reply() == fault.is_at_reply();
             dead.hits.iter().filter(|(run, _)| runs.contains(run)).any(|&hit| {
-                (self.runs[hit.0].id == test.id || !fault.is_in_trace())
+                (is_test(hit.0) || !fault.is_in_trace())
                     && self.cause(hit).calls.iter().any(|it| it.is_in_trace() && is_alike(it))
             })
         };
@@ -201,7 +203,7 @@ impl Hunt {
             && rule.is_established
             && rule.signature.rule().is_some()
             && dead.is_stuck(self)
-            && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
+            && established().all(ends_loop)
     }
 
     /// Whether the simplest run of `stuck` shows a guess, and either the system is stuck in most runs of that guess, or
@@ -494,6 +496,25 @@ mod tests {
         assert_eq!(findings("a>b POLL", None), 1);
         assert_eq!(findings("a>b POP", None), 2);
         assert_eq!(findings("a>b POLL", Some(Suspicion::InTrace)), 2);
+    }
+
+    /// Regression: a scheduler's death was two findings, because one trial of its rule was too short to know the loop.
+    #[test]
+    fn a_traced_rule_is_the_variant_of_a_loop_that_dies_in_one_of_its_tests_at_the_same_call() {
+        let broken = |call| {
+            let earlier = vec![Need::named("network")];
+            Cause { signature: Signature::of_rule("sent"), earlier, calls: traced(call), ..Cause::default() }
+        };
+        let findings = |call| {
+            let both = vec![Cause { calls: traced("a>b POLL"), ..dead("timer") }, broken("a>b POLL")];
+            let runs = [vec![broken(call)], both].map(|causes| HuntRun { causes, ..HuntRun::default() });
+            let mut hunt = hunt(runs, &[0, 1].map(|at| (at, at, &["network"][..])));
+            for (trials, act) in hunt.header.inquiries.iter_mut().zip(["lose-request", "error"]) {
+                trials.faults = vec![format!("call:{act}")];
+            }
+            hunt.findings().len()
+        };
+        assert_eq!(["a>b POLL", "a>b POP"].map(findings), [1, 2]);
     }
 
     #[test]
