@@ -60,7 +60,10 @@ impl Bug {
                 let is_at_point = self.point.is_empty()
                     || cause.point.as_ref().is_some_and(|hit| hit.key.contains(&self.point));
                 let mut calls = cause.chief_suspects().map(|fault| format!("{}@{}", fault.act, fault.call));
-                let is_at_call = self.call.is_empty() || calls.any(|call| call.contains(&self.call));
+                // A missing time-out is another bug than a mishandled error.
+                let is_alike = |call: &str| call.contains("+forever") == self.call.contains("+forever");
+                let is_at_call =
+                    self.call.is_empty() || calls.any(|it| it.contains(&self.call) && is_alike(&it));
                 let has_sentence = cause.sentence.contains(&self.sentence);
                 has_fault && is_at_point && is_at_call && has_sentence && self.finds.iter().any(is_kind)
             })

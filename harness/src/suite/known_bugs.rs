@@ -323,6 +323,19 @@ mod tests {
         assert!(!is_shown("no mail is sent twice", "worker>redis BRPOP queue:default"));
     }
 
+    /// Regression test: a scheduler that hung passed for one that died of an error.
+    #[test]
+    fn a_silent_connection_is_not_the_bug_of_a_row_about_a_failed_call() {
+        let is_shown = |act: &str| {
+            let cause = serde_json::json!({
+                "signature": { "anomaly": "broken-rule:the snapshot is fresh" },
+                "calls": [{ "act": act, "call": "worker>db SELECT procrastinate_defer_periodic_job_v2" }],
+            });
+            shows("procrastinate-dead-scheduler", cause)
+        };
+        assert_eq!(["lose-request", "lose-request+forever"].map(is_shown), [true, false]);
+    }
+
     /// Regression test: the fixed version was accused of this bug when it failed to recover for other reasons.
     #[test]
     fn a_failed_recovery_without_an_error_line_is_recognized_by_its_sentence() {
