@@ -66,9 +66,7 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
     let flag = args.known.as_deref();
     let shown = match &args.command {
         None | Some(KnownCommand::List) => entries(squall, flag)?.unwrap_or_default(),
-        Some(KnownCommand::Add { finding, reason }) => {
-            vec![add(&mut load(squall, flag)?, finding, reason, store)?]
-        }
+        Some(KnownCommand::Add { finding, reason }) => add(&mut load(squall, flag)?, finding, reason, store)?,
     };
     if json {
         let document = |entry: &Known| {
@@ -97,7 +95,7 @@ pub(super) fn known(squall: &Squall, args: &KnownArgs, store: &Store, json: bool
 }
 
 /// Adds the finding with this id and its variants.
-fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Known> {
+fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Vec<Known>> {
     if reason.trim_matches(['.', '…', ' ']).is_empty() {
         bail!(BadArgument(
             "--reason: say why the finding is accepted, for those who read the file".to_owned()
@@ -111,26 +109,21 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Kn
             if !entries.is_empty() {
                 eprint!("also {}: ", signature.title());
             }
-            entries.push(add_entry(file, &hunt, own, signature, reason)?);
+            let entry = add_entry(file, &hunt, own, signature, reason)?;
+            if !entries.contains(&entry) {
+                entries.push(entry);
+            }
         }
     }
     hunt.header.known.extend(entries.iter().cloned());
-    tell_leftovers(&hunt, &finding);
-    Ok(entries.swap_remove(0))
-}
-
-/// Says how many runs of an accepted finding still show a new one.
-fn tell_leftovers(hunt: &Hunt, accepted: &Finding) {
-    let findings = hunt.findings();
-    let new = findings.iter().filter(|it| it.status == Status::New).flat_map(Finding::with_variants);
-    let new = Vec::from_iter(new.flat_map(|it| it.sightings(hunt)));
-    if let left @ 1.. = accepted.sightings(hunt).filter(|seen| new.contains(seen)).count() {
+    if let left @ 1.. = finding.runs_still_new(&hunt) {
         eprintln!(
-            "not accepted: {} of this finding with other faults; a hunt reports them as new, since they may show \
-             another bug",
+            "not accepted: {} of this finding with other faults; a hunt reports such runs as new, since they may \
+             show another bug",
             count(left, "run")
         );
     }
+    Ok(entries)
 }
 
 fn add_entry(

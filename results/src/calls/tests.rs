@@ -329,6 +329,21 @@ fn accepting_a_guess_accepts_each_of_its_runs_and_no_fault_at_another_call() {
 }
 
 #[test]
+fn a_run_of_a_guess_stays_new_if_its_entry_would_accept_every_call() {
+    let data = run(&[("lose-reply", CHARGE, 2000)]);
+    let mut seen = hunt(&[data.clone(), data]);
+    // The second run has had partitions instead.
+    let partitioned = &mut seen.runs[1];
+    partitioned.faults = 9;
+    partitioned.causes[0].calls.clear();
+    partitioned.causes[0].points.clear();
+    let guess = seen.findings().remove(0);
+    seen.header.known = guess.accepting(&seen).into_iter().map(|it| Known::new("", it, "reported")).collect();
+    let points = Vec::from_iter(seen.header.known.iter().map(|it| it.point.clone()));
+    assert_eq!((points, guess.runs_still_new(&seen)), (vec![format!("reply:{CHARGE}")], 1));
+}
+
+#[test]
 fn an_anomaly_of_a_workload_is_not_split_by_the_last_fault_and_stays_known() {
     let duplicate = |faults: &[Injected<'_>]| {
         let verdict = Verdict::of("queue", vec![Anomaly::new("duplicate", "13 is there twice", [1])]);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use squall_history::{RuleTotals, fault_names};
 
 use super::signature::{Signature, log_pattern};
-use super::{Cause, Finding, Hunt, Need, Symptom};
+use super::{Cause, Finding, Hunt, Need, Status, Symptom};
 use crate::CallFault;
 use crate::store::files;
 
@@ -127,10 +127,23 @@ impl Finding {
         for cause in causes.into_iter().filter(|cause| !self.is_established && symptom.is_shown_by(cause)) {
             if !signatures.iter().any(|signature| signature.matches(cause)) {
                 let own = Signature { faults: cause.suspects.clone(), ..cause.signature.without_point() };
-                signatures.push(self.at_narrowest_call(own, cause, hunt));
+                let own = self.at_narrowest_call(own, cause, hunt);
+                // A partition has the class of a lost call, so its signature would accept every call.
+                let undoes_call =
+                    own.point.is_empty() && !signatures[0].point.is_empty() && own.matches(example);
+                signatures.extend((!undoes_call).then_some(own));
             }
         }
         signatures
+    }
+
+    /// The number of its runs that still show a new finding, once the hunt's known findings have changed.
+    pub fn runs_still_new(&self, hunt: &Hunt) -> usize {
+        let findings = hunt.findings();
+        let new = findings.iter().filter(|it| it.status == Status::New).flat_map(Finding::with_variants);
+        let new = BTreeSet::from_iter(new.flat_map(|it| &it.hits));
+        let left = self.with_variants().flat_map(|it| &it.hits).filter(|hit| new.contains(hit));
+        BTreeSet::from_iter(left.map(|(run, _)| run)).len()
     }
 
     /// The key of the call at which it needs a fault, if its runs single one out.
