@@ -183,27 +183,23 @@ impl Hunt {
 
     /// Whether each established test of a broken rule has one fault, at a call at which a loop has died while that rule
     /// broke. The test may be too short to know the loop, so another run may show this. A fault in the trace of the
-    /// failing action may do harm without the loop, and only the rule's own tests count.
+    /// failing action may do harm without the loop, so it must be in the trace in that run too.
     fn needs_end_of_loop(&self, rule: &Finding, dead: &Finding) -> bool {
-        let runs = rule.run_indices();
-        let established = || rule.inquiries(self).filter(|it| it.is_established);
-        let is_test = |run: usize| established().any(|it| it.smallest.run == self.runs[run].id);
         let ends_loop = |trials: &Inquiry| {
             let Some((_, cause)) = self.sighted(&trials.smallest) else { return false };
             let Some(fault) = only(&cause.calls).filter(|_| trials.faults.len() == 1) else { return false };
             // A call that fails before it takes effect is the same to its caller, however it fails.
             let is_alike =
                 |other: &CallFault| other.call == fault.call && other.is_at_reply() == fault.is_at_reply();
-            dead.hits.iter().filter(|(run, _)| runs.contains(run)).any(|&hit| {
-                (is_test(hit.0) || !fault.is_in_trace())
-                    && self.cause(hit).calls.iter().any(|it| it.is_in_trace() && is_alike(it))
-            })
+            let is_traced = |hit| self.cause(hit).calls.iter().any(|it| it.is_in_trace() && is_alike(it));
+            let mut broken = rule.hits.iter().filter(|&&hit| !fault.is_in_trace() || is_traced(hit));
+            broken.any(|(run, _)| dead.hits.iter().any(|&hit| hit.0 == *run && is_traced(hit)))
         };
         [rule, dead].iter().all(|it| it.status == Status::New)
             && rule.is_established
             && rule.signature.rule().is_some()
             && dead.is_stuck(self)
-            && established().all(ends_loop)
+            && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
     }
 
     /// Whether the simplest run of `stuck` shows a guess, and either the system is stuck in most runs of that guess, or
@@ -500,13 +496,13 @@ mod tests {
 
     /// Regression: a scheduler's death was two findings, because one trial of its rule was too short to know the loop.
     #[test]
-    fn a_traced_rule_is_the_variant_of_a_loop_that_dies_in_one_of_its_tests_at_the_same_call() {
+    fn a_traced_rule_is_the_variant_of_a_loop_that_dies_of_the_fault_in_its_trace() {
         let broken = |call| {
             let earlier = vec![Need::named("network")];
             Cause { signature: Signature::of_rule("sent"), earlier, calls: traced(call), ..Cause::default() }
         };
         let findings = |call| {
-            let both = vec![Cause { calls: traced("a>b POLL"), ..dead("timer") }, broken("a>b POLL")];
+            let both = vec![broken("a>b POLL"), Cause { calls: traced("a>b POLL"), ..dead("timer") }];
             let runs = [vec![broken(call)], both].map(|causes| HuntRun { causes, ..HuntRun::default() });
             let mut hunt = hunt(runs, &[0, 1].map(|at| (at, at, &["network"][..])));
             for (trials, act) in hunt.header.inquiries.iter_mut().zip(["lose-request", "error"]) {
