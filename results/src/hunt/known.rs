@@ -104,28 +104,19 @@ impl Finding {
     pub fn accepting(&self, hunt: &Hunt) -> Vec<Signature> {
         let mut first = self.signature.without_point();
         let Some(example) = self.example_with_faults(hunt) else { return vec![first] };
-        let (needs, symptom) = (Need::essential(&self.needs(hunt)), Symptom::of_known(&first));
-        let causes = Vec::from_iter(self.runs(hunt).into_iter().map(|(_, cause)| cause));
-        let mut classes = BTreeSet::from_iter(first.faults.iter().map(String::as_str));
-        if classes.is_empty() {
-            let needed = needs.iter().map(Need::class);
-            classes.extend(needed.filter(|class| example.suspects.iter().any(|it| it == class)));
-        }
-        if !self.is_established {
-            let is_common = |class: &&String| causes.iter().all(|cause| cause.suspects.contains(class));
-            classes.extend(example.suspects.iter().filter(is_common).map(String::as_str));
-        }
-        first.faults = classes.into_iter().map(str::to_owned).collect();
-        let is_needed =
-            |call: &CallFault| needs.iter().any(|it| it.class() == fault_names::class(&call.kind));
+        let symptom = Symptom::of_known(&first);
+        first.faults = self.accepted_classes(example, hunt);
         if let Some(key) = self.needed_call(hunt) {
             first.point.clone_from(key);
-        } else if !self.is_established || example.calls.iter().any(is_needed) {
+        } else if !self.is_established || example.calls.iter().any(|call| self.needs_class_of(call, hunt)) {
             first = self.at_narrowest_call(first, example, hunt);
         }
+        if self.is_established {
+            return vec![first];
+        }
         let mut signatures = vec![first];
-        for cause in causes.into_iter().filter(|cause| !self.is_established && symptom.is_shown_by(cause)) {
-            if !signatures.iter().any(|signature| signature.matches(cause)) {
+        for (_, cause) in self.runs(hunt) {
+            if symptom.is_shown_by(cause) && !signatures.iter().any(|signature| signature.matches(cause)) {
                 let own = Signature { faults: cause.suspects.clone(), ..cause.signature.without_point() };
                 let own = self.at_narrowest_call(own, cause, hunt);
                 // A partition has the class of a lost call, so its signature would accept every call.
@@ -149,10 +140,27 @@ impl Finding {
     /// The key of the call at which it needs a fault, if its runs single one out.
     pub(super) fn needed_call<'a>(&self, hunt: &'a Hunt) -> Option<&'a String> {
         let (example, call) = (self.example_with_faults(hunt)?, self.story(hunt).cause.as_ref()?);
-        let needs = Need::essential(&self.needs(hunt));
-        example
-            .key_of(call)
-            .filter(|_| needs.iter().any(|need| need.class() == fault_names::class(&call.kind)))
+        example.key_of(call).filter(|_| self.needs_class_of(call, hunt))
+    }
+
+    fn needs_class_of(&self, call: &CallFault, hunt: &Hunt) -> bool {
+        Need::essential(&self.needs(hunt)).iter().any(|need| need.class() == fault_names::class(&call.kind))
+    }
+
+    /// The classes of fault that it needs and, if they are a guess, all that its runs have in common.
+    fn accepted_classes(&self, example: &Cause, hunt: &Hunt) -> Vec<String> {
+        let mut classes = BTreeSet::from_iter(&self.signature.faults);
+        if classes.is_empty() {
+            let needs = Need::essential(&self.needs(hunt));
+            classes
+                .extend(example.suspects.iter().filter(|class| needs.iter().any(|it| it.class() == *class)));
+        }
+        if !self.is_established {
+            let runs = self.runs(hunt);
+            let is_common = |class: &&String| runs.iter().all(|(_, cause)| cause.suspects.contains(class));
+            classes.extend(example.suspects.iter().filter(is_common));
+        }
+        classes.into_iter().cloned().collect()
     }
 
     /// The violation of its example, if faults tell its defect from others. An error line does that by itself.
