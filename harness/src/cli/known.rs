@@ -1,5 +1,6 @@
 //! `squall known`, and the loading of the file of known findings for other commands.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Result, bail};
@@ -44,7 +45,7 @@ fn load(squall: &Squall, flag: Option<&Path>) -> Result<KnownFile, BadArgument> 
         eprintln!("warning  {}: `{anomaly}` is not an anomaly listed by `squall explain`", path.display());
     }
     let kinds = squall.nemeses.iter().map(|nemesis| nemesis.name).chain(fault_classes());
-    let kinds = std::collections::BTreeSet::from_iter(kinds);
+    let kinds = BTreeSet::from_iter(kinds);
     match file.entries.iter().flat_map(|entry| &entry.faults).find(|fault| !kinds.contains(fault.as_str())) {
         Some(fault) => {
             Err(BadArgument(format!("{}: {}", path.display(), Unknown::new("fault", fault, kinds))))
@@ -102,18 +103,34 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Ve
         ));
     }
     let (mut hunt, finding) = crate::hunt::finding(id, store)?;
+    let target = hunt.header.target.clone();
+    let before = file.entries.len();
     let mut entries = Vec::new();
     for own in finding.with_variants() {
         let is_known = own.status == Status::Known;
         for signature in if is_known { vec![own.signature.clone()] } else { own.accepting(&hunt) } {
-            if !entries.is_empty() {
-                eprint!("also {}: ", signature.title());
-            }
-            let entry = add_entry(file, &hunt, own, signature, reason)?;
+            let is_same = |it: &&Known| it.applies_to(&target) && it.signature() == signature;
+            let entry = match file.entries.iter().find(is_same) {
+                Some(entry) => entry.clone(),
+                None => {
+                    let entry = Known::new(&target, signature.clone(), reason);
+                    file.add(entry.clone()).map_err(BadArgument::of)?;
+                    for warning in breadth(&signature, own, &hunt) {
+                        eprintln!("warning  the entry {} {warning}", signature.id(&target));
+                    }
+                    entry
+                }
+            };
             if !entries.contains(&entry) {
                 entries.push(entry);
             }
         }
+    }
+    let path = file.path.display();
+    if file.entries.len() == before {
+        eprintln!("the finding is already in {path}; edit that file to change its reason");
+    } else {
+        eprintln!("added to {path}; commit that file");
     }
     hunt.header.known.extend(entries.iter().cloned());
     if let left @ 1.. = finding.runs_still_new(&hunt) {
@@ -126,46 +143,28 @@ fn add(file: &mut KnownFile, id: &str, reason: &str, store: &Store) -> Result<Ve
     Ok(entries)
 }
 
-fn add_entry(
-    file: &mut KnownFile,
-    hunt: &Hunt,
-    finding: &Finding,
-    signature: Signature,
-    reason: &str,
-) -> Result<Known> {
-    let target = &hunt.header.target;
-    let path = file.path.display().to_string();
-    let is_same = |it: &&Known| it.applies_to(target) && it.signature() == signature;
-    if let Some(entry) = file.entries.iter().find(is_same) {
-        eprintln!("the finding is already in {path}; edit that file to change its reason");
-        return Ok(entry.clone());
-    }
-    let entry = Known::new(target, signature.clone(), reason);
-    file.add(entry.clone()).map_err(BadArgument::of)?;
-    eprintln!("added to {path}; commit that file");
+/// The ways in which the entry with this signature accepts more than a finding, each as the end of a sentence.
+fn breadth(signature: &Signature, finding: &Finding, hunt: &Hunt) -> Vec<String> {
+    let mut warnings = Vec::new();
     if signature.point.is_empty() && !finding.signature.point.is_empty() {
-        eprintln!(
-            "the entry matches at every crash point; to narrow it, add: point = {:?}",
-            finding.signature.point
-        );
+        let point = &finding.signature.point;
+        warnings.push(format!("matches at every crash point; to narrow it, add: point = {point:?}"));
     }
     if signature.faults.is_empty() && signature.log.is_empty() && signature.operations.is_empty() {
-        let what = match &entry.rule {
-            Some(_) if !entry.assertion.is_empty() => "failure of this assertion",
+        let what = match signature.rule() {
+            Some(_) if !signature.assertion.is_empty() => "failure of this assertion",
             Some(_) => "violation of this rule",
-            None => &entry.anomaly,
+            None => &signature.anomaly,
         };
-        eprintln!("the entry accepts every {what}, after any fault, so it may hide other bugs");
+        warnings.push(format!("accepts every {what}, after any fault, so it may hide other bugs"));
     }
     if !finding.is_established && signature.log.is_empty() {
         let violations = hunt.runs.iter().flat_map(|run| &run.causes);
-        eprintln!(
-            "the cause is a guess: the entry accepts every {}, which is {} of this hunt's {}; a hunt with more time \
-             for trials may narrow it",
-            signature.title(),
+        warnings.push(format!(
+            "rests on a guess, and accepts {} of this hunt's {}; more time for trials may narrow it",
             violations.clone().filter(|cause| signature.matches(cause)).count(),
             count(violations.count(), "violation")
-        );
+        ));
     }
-    Ok(entry)
+    warnings
 }
