@@ -371,12 +371,11 @@ impl<'a> Search<'a> {
             self.plan.capacity.admits_trial(searching, trying).then_some(Urgency::Quick)
         } else if is_done || is_late {
             Some(Urgency::Spare)
-        } else if trying > searching && !is_application {
-            // A late finding would stop the search of a store for as long as it had run.
-            None
         } else {
             // The active runs are charged in advance, so that trials do not take every place at once.
-            Some(Urgency::needed(searched + usual * searching, tried + usual * trying))
+            let by_time = Urgency::needed(searched + usual * searching, tried + usual * trying);
+            // By time alone, a late finding would stop the search of a store for as long as it had run.
+            Some(if is_application { by_time } else { by_time.min(Urgency::needed(searching, trying)) })
         };
         if let Some(needed) = needed
             && let Some((trial, spec)) = self.cases.next(needed, &self.tally.stored, &mut self.rng)?

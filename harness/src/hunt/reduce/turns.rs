@@ -1,21 +1,24 @@
 //! Decides which cases want a trial, and whose comes first.
 
-use std::time::Duration;
+use std::ops::Mul;
 
-use squall_results::hunt::HuntWriter;
+use squall_results::hunt::{HuntWriter, Inquiry};
 
 use super::case::Case;
 use super::experiments::Part;
 use super::sequels::Sequel;
 use super::{Basis, Cases, Examined, Question};
 
-/// A violation gets this many trials in a row before another has its turn. They suffice for a simple bug.
+/// The trials of one turn. They suffice for a simple bug.
 const TURN: usize = 6;
+
+/// The second turn is as urgent as the first if one in this many trials of the smallest test has hit.
+const RARE: usize = 3;
 
 /// This many trials on a violation with a fault in its trace, or on a suspected race, come before all others.
 const QUICK: usize = 3;
 
-/// The first trials on guesses may take this many times as long as the search. The inverse applies to spare ones.
+/// The first trials on guesses may take this many times as much as the search. The inverse applies to spare ones.
 const TRIALS_RATIO: u32 = 3;
 
 /// The worth of a trial, the greatest first.
@@ -32,8 +35,8 @@ pub(in crate::hunt) enum Urgency {
 }
 
 impl Urgency {
-    /// The least urgency with which a trial comes before the search, if the two have had these times.
-    pub(in crate::hunt) fn needed(searched: Duration, tried: Duration) -> Urgency {
+    /// The least urgency with which a trial comes before the search, if the two have these times or places.
+    pub(in crate::hunt) fn needed<T: Copy + Ord + Mul<u32, Output = T>>(searched: T, tried: T) -> Urgency {
         if tried * TRIALS_RATIO <= searched {
             Urgency::Spare
         } else if tried <= searched {
@@ -46,60 +49,64 @@ impl Urgency {
     }
 }
 
-impl Examined {
-    /// A trace mostly settles its case in a trial or two, and so does full load if the cause is a race. Few leads
-    /// show anything.
-    fn is_quick(&self) -> bool {
-        let is_traced = self.cause.is_traced() || self.case.experiments.has_suspect_in_trace();
-        self.trials() < QUICK
-            && !self.is_lead
-            && !self.case.experiments.is_established()
-            && (is_traced || self.case.is_burst_next())
-    }
+/// The facts of a case that decide when its next trial comes.
+#[derive(Clone, Copy, Default)]
+struct Claim {
+    /// The trials that have begun.
+    trials: usize,
+    /// The hits of its smallest test, and the trials of that test with an answer.
+    rate: (usize, usize),
+    /// Whether a trace names a fault, or a trial under full load is next. Either mostly settles a case at once.
+    has_hint: bool,
+    is_lead: bool,
+    /// The number of faults in its smallest test, if its cause is established.
+    established: Option<usize>,
+    /// Whether its violation is known, or has ended several runs of the search. If it needs no fault, the search can
+    /// avoid it only once trials have found its operation or option.
+    hinders_search: bool,
+    /// Whether another case has established the cause of its finding.
+    is_further: bool,
+}
 
-    /// Whether its cause is established, and is one fault or none. An anomaly without faults ends most runs, and the
-    /// search can avoid it only once trials have found its operation or option. Runs go on after a broken rule.
-    fn is_explained(&self) -> bool {
-        let experiments = &self.case.experiments;
-        let is_harmless = self.cause.signature.rule().is_some() && !self.is_known;
-        experiments.is_established()
-            && match experiments.fault_count() {
-                0 => is_harmless,
-                faults => faults == 1,
-            }
-    }
-
-    /// The urgency of its next trial, and its turn among the equally urgent ones.
-    fn rank(&self, stored: &HuntWriter) -> (Urgency, usize) {
-        let experiments = &self.case.experiments;
-        let (delay, turn) = (self.delay(stored), self.trials() / TURN);
-        // A violation that has recurred is worth a second turn.
-        let is_early = turn <= usize::from(experiments.has_hit());
-        let urgency = if self.is_quick() {
-            Urgency::Quick
-        } else if self.is_explained() {
-            Urgency::Spare
-        } else if delay == 0 && is_early && !experiments.is_established() {
-            Urgency::First
-        } else {
-            Urgency::Usual
+impl Claim {
+    /// The urgency of its next trial, and its place among the equally urgent ones.
+    fn rank(self) -> (Urgency, impl Ord) {
+        let (turn, (hits, runs)) = (self.trials / TURN, self.rate);
+        let is_early = turn == 0 || turn == 1 && hits > 0 && hits * RARE >= runs;
+        let (urgency, delay) = match self.established {
+            // Few leads show anything, but one trial tells.
+            None if self.is_lead && self.trials == 0 => (Urgency::Usual, 0),
+            None if self.has_hint && self.trials < QUICK && !self.is_lead => (Urgency::Quick, 0),
+            None if is_early && !self.is_further => (Urgency::First, 0),
+            Some(0) if self.hinders_search => (Urgency::Usual, 0),
+            Some(0 | 1) => (Urgency::Spare, 0),
+            _ if self.is_further => (Urgency::Usual, 4),
+            Some(_) => (Urgency::Usual, 2),
+            None => (Urgency::Usual, 0),
         };
-        (urgency, delay + turn)
+        (urgency, (delay + turn, self.trials > 0))
     }
+}
 
-    /// The number of turns by which it yields to other cases. Guessed findings come first, and so do findings without
-    /// faults. Then come the smallest tests of established findings, and last the further runs that may split one.
-    fn delay(&self, HuntWriter { hunt, findings, .. }: &HuntWriter) -> usize {
-        let Some(own) = self.record(hunt) else { return 0 };
-        let finding =
-            findings.iter().find(|finding| finding.inquiries(hunt).any(|record| record.origin == own.origin));
-        let first = finding
-            .filter(|finding| finding.is_established)
-            .and_then(|finding| finding.inquiries(hunt).next());
-        match first {
-            Some(first) if first.origin != own.origin => 4,
-            Some(first) => 2 * usize::from(!first.needs.is_empty()),
-            None => 0,
+impl Examined {
+    fn claim(&self, HuntWriter { hunt, findings, .. }: &HuntWriter) -> Claim {
+        let experiments = &self.case.experiments;
+        let is_own = |record: &Inquiry| self.record(hunt).is_some_and(|own| own.origin == record.origin);
+        let finding = findings.iter().find(|finding| finding.inquiries(hunt).any(is_own));
+        let searched = finding.iter().flat_map(|it| it.runs(hunt)).filter(|(run, _)| !run.trial).count();
+        // Runs go on after a broken rule.
+        let ends_runs = self.cause.signature.rule().is_none() && searched > 1;
+        let first = finding.filter(|it| it.is_established).and_then(|it| it.inquiries(hunt).next());
+        Claim {
+            trials: self.trials(),
+            rate: experiments.rate(),
+            has_hint: self.cause.is_traced()
+                || experiments.has_suspect_in_trace()
+                || self.case.is_burst_next(),
+            is_lead: self.is_lead,
+            established: experiments.is_established().then(|| experiments.fault_count()),
+            hinders_search: ends_runs || self.is_known,
+            is_further: first.is_some_and(|first| !is_own(first)),
         }
     }
 
@@ -180,11 +187,41 @@ impl Cases<'_> {
             return Some((Urgency::Quick, Question::Silence(at)));
         }
         let due = self.cases.iter().enumerate().filter(|(_, case)| self.is_due(case));
-        let first = due.map(|(at, examined)| (examined.rank(stored), at)).min();
+        let first = due.map(|(at, examined)| (examined.claim(stored).rank(), at)).min();
         let of_case = first
             .map(|((urgency, _), at)| (urgency, Question::Case(at, self.cases[at].case.experiments.begun())));
         let sequel = self.sequels.iter().position(Sequel::is_due);
         let of_sequel = sequel.map(|at| (Urgency::Usual, Question::Sequel(at)));
         of_case.into_iter().chain(of_sequel).min_by_key(|(urgency, _)| *urgency)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_trials_that_are_likeliest_to_settle_a_finding_come_first() {
+        let guess = |trials, rate| Claim { trials, rate, ..Claim::default() };
+        let further = Claim { is_further: true, ..guess(0, (0, 0)) };
+        let established = |faults| Claim { established: Some(faults), ..guess(3, (3, 3)) };
+        let in_order = [
+            ("a further run with a trace", Urgency::Quick, Claim { has_hint: true, ..further }),
+            ("an untried guess", Urgency::First, guess(0, (0, 0))),
+            ("a guess in its first turn", Urgency::First, guess(5, (0, 2))),
+            ("a guess that recurs", Urgency::First, guess(6, (1, 3))),
+            ("a lead", Urgency::Usual, Claim { is_lead: true, has_hint: true, ..further }),
+            ("a frequent race", Urgency::Usual, Claim { hinders_search: true, ..established(0) }),
+            ("a rare guess", Urgency::Usual, guess(6, (1, 4))),
+            ("a test with needless faults", Urgency::Usual, established(5)),
+            ("a further run", Urgency::Usual, further),
+            ("a rare race", Urgency::Spare, established(0)),
+        ];
+        for (name, urgency, claim) in in_order {
+            assert_eq!(claim.rank().0, urgency, "{name}");
+        }
+        for [(name, _, one), (other_name, _, other)] in in_order.array_windows() {
+            assert!(one.rank() < other.rank(), "{name} must come before {other_name}");
+        }
     }
 }

@@ -190,14 +190,14 @@ async fn a_frequent_finding_is_avoided_and_does_not_hide_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_search_goes_on_beside_the_trials_of_late_findings() {
+async fn the_first_trials_of_late_findings_take_most_places_but_the_search_goes_on() {
     let fake = FakeHunt { keep_going: true, clean_runs: 60, ..FakeHunt::new(&[LOST, PHANTOM]) };
     let runs = fake.until(200).await.unwrap().runs;
     // Runs are numbered as they begin, and four more have begun than have ended.
     let trials_at = |ended: usize| {
         runs[ended..].iter().filter(|run| run.trial && run.id <= format!("run-{:04}", ended + 4)).count()
     };
-    assert_eq!((0..runs.len()).map(trials_at).max(), Some(2));
+    assert_eq!((0..runs.len()).map(trials_at).max(), Some(3));
 }
 
 #[tokio::test(start_paused = true)]
