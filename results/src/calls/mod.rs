@@ -220,6 +220,12 @@ impl CallFault {
         self.deed() == Some(Deed::Forget)
     }
 
+    /// The service that has opened its connection and the one at the other end, if it has left it silent for ever.
+    pub(crate) fn silent_link(&self) -> Option<[&str; 2]> {
+        let [from, to, _] = parts(&self.call).filter(|_| self.is_silence())?;
+        Some(if self.is_pushed { [to, from] } else { [from, to] })
+    }
+
     /// Whether the fault came after the called service had replied.
     pub fn is_at_reply(&self) -> bool {
         matches!(self.effect(), Act::LoseReply | Act::DelayReply | Act::ErrorAfter | Act::Duplicate)

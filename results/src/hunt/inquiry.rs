@@ -172,11 +172,16 @@ impl Evidence<'_> {
     /// Whether a violation has the same symptom, and the operations and classes of fault that it needs.
     pub(super) fn explains(&self, cause: &Cause) -> bool {
         let signature = self.signature();
-        let has_silence = || !self.is_silence() || cause.calls.iter().any(CallFault::is_silence);
+        // A missing time-out is another bug than a mishandled error.
+        let is_same_kind = || match only(&self.cause.calls) {
+            Some(needed) if needed.is_silence() => cause.calls.iter().any(CallFault::is_silence),
+            Some(_) => cause.calls.is_empty() || !cause.chief_suspects().all(CallFault::is_silence),
+            None => true,
+        };
         let has_faults = || {
             self.has_mistake_of(cause) == Some(true)
                 || self.needs().iter().all(|need| need.is_met_by(&cause.earlier))
-                    && has_silence()
+                    && is_same_kind()
                     && self.inquiry.actions.iter().all(|name| cause.operations.contains(name))
         };
         Symptom::of_finding(&signature).is_shown_by(cause) && (!signature.log.is_empty() || has_faults())
@@ -204,7 +209,6 @@ impl Evidence<'_> {
             (Some(own), Some(others)) => own == others,
             _ => true,
         };
-        // A missing time-out is another bug than a mishandled error.
         let is_same_kind = self.is_silence() == other.is_silence();
         other.explains(self.cause) && self.needs() == other.needs() && is_same_place && is_same_kind
     }
@@ -370,6 +374,16 @@ pub(super) mod tests {
             hunt(runs, &[(0, 0, &["network"])]).findings().len()
         };
         assert_eq!(["lose-request+forever", "lose-request"].map(findings), [1, 2]);
+    }
+
+    /// Regression: accepting a lost job left the runs of a worker without a time-out, which it had counted, new.
+    #[test]
+    fn an_error_does_not_explain_a_run_that_had_only_silent_connections() {
+        let findings = |act| {
+            let several = broken(&[("lose-request+forever", "api>db INSERT"), (act, "api>db DELETE")]);
+            hunt([broken(&[("error", "api>db SELECT")]), several], &[(0, 0, &["network"])]).findings().len()
+        };
+        assert_eq!(["lose-request", "lose-request+forever"].map(findings), [1, 2]);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_history::{Rule, RuleTotals, Standing, Verdict};
+use squall_history::{Rule, RuleKind, RuleTotals, Standing, Verdict};
 
 use super::{Header, Hunt};
 
@@ -32,6 +32,11 @@ pub struct HuntRule {
 }
 
 impl Header {
+    /// The kind of the rule with this name, if a run has evaluated it.
+    pub fn rule_kind(&self, name: &str) -> Option<RuleKind> {
+        self.rules.iter().map(|it| &it.totals.rule).find(|rule| rule.name == name).map(|rule| rule.kind)
+    }
+
     /// Counts the rules of a run. Returns whether it broke one that no earlier run did.
     pub fn count_rules(&mut self, verdict: &Verdict, is_trial: bool) -> bool {
         let broken = |header: &Header| header.rules.iter().filter(|rule| rule.totals.broken).count();

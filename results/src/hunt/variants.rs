@@ -1,7 +1,7 @@
 //! Gathers the new findings that the hunt's evidence attributes to one defect. One of them leads, and the others are
 //! its *variants*. A variant keeps its own signature, so that a known finding never accepts more than was seen.
 //!
-//! There are seven cases:
+//! There are eight cases:
 //!
 //! - Trials have shown that a mere delay causes the anomaly. A network fault, a pause, a kill or a change of members
 //!   also makes a node late, so the findings of that anomaly which need only such faults are one. Writes that are lost
@@ -17,6 +17,8 @@
 //! - Trials have come down to one fault after which the system does not recover, or a loop dies. Other loops that die
 //!   and rules that break after this fault alone, and in the same run, follow from that.
 //! - A rule needs only faults at calls at which a loop has died while the rule broke.
+//! - Rules of the kind `eventually` break, or the system gets stuck, after connections of one service to another have
+//!   stayed silent for ever. That client lacks a time-out, whichever call hangs.
 //! - A guess mostly comes with a failed recovery or a dead loop, also in the simplest run of that, and no trace tells
 //!   the two apart. It is enough if the guess has one run, and its smallest trial shows both. It gets no trials of its
 //!   own while it is a variant.
@@ -24,6 +26,8 @@
 //! Other findings with a log line, a rule, a crash point or a call are never variants.
 
 use std::collections::BTreeSet;
+
+use squall_history::RuleKind;
 
 use super::{Cause, Finding, Hunt, Inquiry, Need, Status};
 use crate::anomalies::{LOST_WRITE, STALE_READ, are_related};
@@ -103,6 +107,24 @@ impl Finding {
         (self.status == Status::New && self.is_established && is_only).then_some(first)
     }
 
+    /// Whether it is new, and a call that never returns would explain its symptom. Any rule but one of the kind
+    /// `eventually` may as well be broken by the retry after a time-out.
+    fn may_hang(&self, hunt: &Hunt) -> bool {
+        let kind = self.signature.rule().and_then(|name| hunt.header.rule_kind(name));
+        self.status == Status::New && (kind == Some(RuleKind::Eventually) || self.is_stuck(hunt))
+    }
+
+    /// The services at the ends of a silent connection, if each of its established tests has only such a fault.
+    fn needed_silence<'a>(&self, hunt: &'a Hunt) -> Option<[&'a str; 2]> {
+        let link_of = |trials: &Inquiry| {
+            let (_, cause) = hunt.sighted(&trials.smallest).filter(|_| trials.faults.len() == 1)?;
+            only(&cause.calls)?.silent_link()
+        };
+        let mut links = self.inquiries(hunt).filter(|it| it.is_established).map(link_of);
+        let first = links.next()??;
+        (self.may_hang(hunt) && links.all(|link| link == Some(first))).then_some(first)
+    }
+
     fn absorb(&mut self, mut other: Finding) {
         let own = self.run_indices();
         self.hits.extend(other.hits.iter().filter(|(run, _)| !own.contains(run)));
@@ -128,6 +150,7 @@ impl Hunt {
             Hunt::has_other_symptom,
             Hunt::follows_from,
             Hunt::needs_end_of_loop,
+            Hunt::lacks_same_time_out,
             Hunt::mostly_comes_with,
         ] {
             self.gather(findings, |one, other| joins(self, one, other) || joins(self, other, one));
@@ -202,6 +225,22 @@ impl Hunt {
             && rule.inquiries(self).filter(|it| it.is_established).all(ends_loop)
     }
 
+    /// Whether `lead` needs only a silent connection, and another finding needs one between the same services or, if it
+    /// is a guess, suspects one in each of its runs.
+    fn lacks_same_time_out(&self, finding: &Finding, lead: &Finding) -> bool {
+        let Some(link) = lead.needed_silence(self) else { return false };
+        let suspects_link = |&hit| {
+            let cause = self.cause(hit);
+            let has_only_silences = cause.earlier.len() == 1 && cause.calls.iter().all(CallFault::is_silence);
+            let mut on_link = cause.chief_suspects().filter(|it| it.silent_link() == Some(link));
+            on_link.any(|it| it.suspicion.is_some() || has_only_silences)
+        };
+        match finding.is_established {
+            true => finding.needed_silence(self) == Some(link),
+            false => finding.may_hang(self) && finding.hits.iter().all(suspects_link),
+        }
+    }
+
     /// Whether the simplest run of `stuck` shows a guess, and either the system is stuck in most runs of that guess, or
     /// the trials on its only run have come down to this one. None of the other runs may point to a cause of its own,
     /// by a trace or by having no fault.
@@ -268,11 +307,11 @@ impl Hunt {
 
 #[cfg(test)]
 mod tests {
-    use squall_history::{DeadLoop, FinalRecovery};
+    use squall_history::{DeadLoop, FinalRecovery, Rule};
 
     use super::super::inquiry::tests::{hunt, titles};
     use super::super::tests::{data, run};
-    use super::super::{HuntRun, Known, Signature};
+    use super::super::{HuntRule, HuntRun, Known, Signature};
     use super::*;
 
     /// A hunt in which each of these faults, with its settings, is established as a cause of the anomaly.
@@ -511,6 +550,47 @@ mod tests {
             hunt.findings().len()
         };
         assert_eq!(["a>b POLL", "a>b POP"].map(findings), [1, 2]);
+    }
+
+    #[test]
+    fn silent_connections_from_one_service_to_another_are_one_missing_time_out() {
+        let after = |act: &str, call, cause: Cause| {
+            let calls = vec![CallFault { act: act.into(), ..traced(call).remove(0) }];
+            HuntRun { causes: vec![Cause { calls, ..cause }], ..HuntRun::default() }
+        };
+        let silent = |call, cause| after("lose-request+forever", call, cause);
+        let broken = |name| Cause { signature: Signature::of_rule(name), ..Cause::default() };
+        let rule = || broken("sent");
+        let findings = |others: Vec<HuntRun>, established: usize| {
+            let runs = [silent("a>b POLL", dead("a timer of a stopped"))].into_iter().chain(others);
+            let mut hunt = hunt(runs, &Vec::from_iter((0..established).map(|at| (at, at, &["network"][..]))));
+            for (trials, nth) in hunt.header.inquiries.iter_mut().zip(0..) {
+                trials.faults = vec![format!("fault {nth}")];
+            }
+            for (name, kind) in [("sent", RuleKind::Eventually), ("paid once", RuleKind::Always)] {
+                let mut rule = HuntRule::default();
+                rule.totals.rule = Rule::new(name, kind);
+                hunt.header.rules.push(rule);
+            }
+            hunt.findings().len()
+        };
+        for established in [1, 2] {
+            assert_eq!(findings(vec![silent("a>b PUT", rule())], established), 1);
+            assert_eq!(findings(vec![silent("a>b PUT", dead("LISTEN stopped"))], established), 1);
+            assert_eq!(findings(vec![silent("c>b PUT", rule())], established), 2, "another client");
+            assert_eq!(findings(vec![silent("a>c PUT", rule())], established), 2, "another server");
+            assert_eq!(findings(vec![after("error", "a>b PUT", rule())], established), 2);
+            assert_eq!(findings(vec![silent("a>b PUT", broken("paid once"))], established), 2);
+        }
+        let untraced = |classes: &[&str]| {
+            let mut run = silent("a>b PUT", rule());
+            run.causes[0].calls[0].suspicion = None;
+            run.causes[0].earlier = classes.iter().map(|class| Need::named(class)).collect();
+            findings(vec![run], 1)
+        };
+        assert_eq!([untraced(&["network"]), untraced(&["kill", "network"])], [1, 2]);
+        assert_eq!(findings(vec![silent("a>b PUT", rule())], 0), 2, "two guesses");
+        assert_eq!(findings(vec![silent("a>b PUT", rule()), after("error", "a>b PUT", rule())], 1), 2);
     }
 
     #[test]

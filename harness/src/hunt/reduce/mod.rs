@@ -131,7 +131,7 @@ impl Examined {
         matches!(self.basis, Basis::Record(_)) && self.case.is_confirmed()
     }
 
-    /// Whether it learns from trials that were not made for it. A lead is there to try one fault.
+    /// Whether it learns from any trials that were not made for it. A lead is there to try one fault.
     fn takes_trials(&self) -> bool {
         !self.is_done && self.basis != Basis::Cleared && !self.is_lead
     }

@@ -106,7 +106,12 @@ impl Cases<'_> {
 
     /// The test of one of these trials as a case sees it, if that case is open and can learn from it.
     fn variation_of(&self, silence: &Silence, examined: &Examined) -> Option<Variation> {
-        let is_concerned = examined.takes_trials()
+        // A lead is dropped after a trial without its violation, so it takes the control only after a hit.
+        let suits_lead = match silence.fault {
+            Some(_) => silence.precedes(&examined.cause),
+            None => examined.case.experiments.has_hit(),
+        };
+        let is_concerned = (examined.takes_trials() || examined.is_lead && !examined.is_done && suits_lead)
             && !examined.case.experiments.is_established()
             && work(examined.case.spec()) == work(&silence.test.spec)
             && self.tries_silence_of(&examined.cause);
