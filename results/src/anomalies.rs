@@ -8,6 +8,7 @@ use squall_history::{Anomaly, DeadLoop, Evaluation, FinalRecovery, History, Rule
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
 pub(crate) const NONLINEARIZABLE: &str = "nonlinearizable";
+pub(crate) const DIVERGENCE: &str = "divergence";
 pub(crate) const CRASH: &str = "crash";
 pub(crate) const NOT_RECOVERED: &str = FinalRecovery::ANOMALY;
 
@@ -36,7 +37,7 @@ const FAMILIES: [(&str, Meaning, &[&str]); 31] = [
         &["lost-append", "lost-element", "lost", "too-low", "incompatible-order", "inconsistent-offsets"],
     ),
     ("duplicate", Meaning::WrongData, &["duplicate-elements", "duplicate-dequeue"]),
-    ("divergence", Meaning::WrongData, &["diverged"]),
+    (DIVERGENCE, Meaning::WrongData, &["diverged"]),
     (
         STALE_READ,
         Meaning::WrongOrder,

@@ -12,6 +12,7 @@ mod coverage;
 pub mod export;
 #[doc(hidden)]
 pub mod hunt;
+mod intents;
 mod layout;
 mod old_formats;
 #[doc(hidden)]

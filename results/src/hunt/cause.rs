@@ -7,15 +7,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_history::{
     Anomaly, Crash, DeadLoop, Effects, Fault, FaultEvent, FinalRecovery, History, JournalEffects, Rule,
-    RuleTotals, Type, Valid, Verdict, fault_names, faults,
+    RuleTotals, Type, Valid, Verdict, fault_names,
 };
 
 use super::signature::{Signature, codes, without_numbers};
 use super::{Culprit, Need};
 use crate::anomalies::{
-    CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss, without_edge,
+    CRASH, DIVERGENCE, LOST_WRITE, NOT_RECOVERED, STALE_READ, dead_loop, family, may_follow_loss,
+    without_edge,
 };
 use crate::calls::{SILENT, key_of_fault, most_suspect, only, parts};
+use crate::intents::faults_from_intent;
 use crate::report::{DESTROYS, Witnesses, dormant_damage, lost_data, with_parts};
 use crate::{CallFault, CallStory, PointHit, RunData, Suspicion, broken_evaluation, one_line};
 
@@ -101,13 +103,7 @@ impl Cause {
         let Some(verdict) = &data.verdict else { return Vec::new() };
         let (witnesses, crashes) = (Witnesses::of(data), Crash::all(&data.history));
         let effects = &witnesses.effects;
-        let mut injected = faults(&data.faults, data.history.end_ns());
-        // A fault may act as soon as its intent is journaled. A restart counts as injected only once the node answers.
-        for fault in &mut injected {
-            let intent = data.faults.iter().find(|event| event.id == fault.id);
-            fault.start_ns = intent.map_or(fault.start_ns, |intent| intent.time_ns);
-        }
-        injected.sort_by_key(|fault| fault.start_ns);
+        let mut injected = faults_from_intent(&data.faults, data.history.end_ns());
         // A fault that failed is not blamed, but it may have done part of its work.
         let begun =
             Vec::from_iter(injected.iter().map(|fault| (fault.start_ns, Need::of_fault(fault, effects))));
@@ -142,6 +138,12 @@ impl Cause {
             // A fault cannot explain an anomaly that was complete before it began.
             let mut earlier = causes.iter().filter(|(_, since_ns)| is_witnessed && *since_ns <= end_ns);
             if earlier.clone().any(|(cause, _)| cause.is_loss_behind(anomaly)) {
+                continue;
+            }
+            // The divergence of replicas includes an element that only some of them lack.
+            if earlier.clone().any(|(cause, _)| cause.kind == DIVERGENCE)
+                && witnesses.is_partial_loss(anomaly)
+            {
                 continue;
             }
             let blame = match crash {
@@ -190,7 +192,15 @@ impl Cause {
         let evaluation = broken_evaluation(&data.history, anomaly);
         let (time_ns, assertion) =
             evaluation.map_or((u64::MAX, String::new()), |broken| (broken.time_ns, broken.assertion));
-        let cause = Blame::of_state(time_ns, faults, effects).into_cause(anomaly, data, faults);
+        let mut blame = Blame::of_state(time_ns, faults, effects);
+        let outage = data.config.suspect_outages().into_iter().find(|it| it.broken_ns == time_ns);
+        let outage = outage.and_then(|outage| faults.iter().find(|fault| fault.id == outage.fault));
+        if let Some(outage) = outage {
+            blame.blamed.retain(|fault| is_destructive(fault, effects));
+            blame.blamed.push(outage);
+            blame.has_suspect_outage = true;
+        }
+        let cause = blame.into_cause(anomaly, data, faults);
         let cause = Cause {
             signature: Signature { assertion, ..Signature::of_rule(name) },
             blamed: cause.signature.faults.clone(),
@@ -353,6 +363,8 @@ struct Blame<'a> {
     blamed: Vec<&'a Fault>,
     /// The likeliest of them, if that is known. Otherwise it is the last.
     likeliest: Option<&'a Fault>,
+    /// Whether the likeliest is near the trace of an action that a broken rule names.
+    has_suspect_outage: bool,
     /// Other faults that may have contributed.
     others: Vec<&'a Fault>,
     /// The faults after which the lost data was still read.
@@ -516,14 +528,17 @@ impl<'a> Blame<'a> {
             .iter()
             .filter(|it| !self.survived.contains(it))
             .filter_map(|fault| key_of_fault(fault.id, &data.faults));
-        let likeliest = self.likeliest.or(self.blamed.last().copied());
+        let culprit = self.likeliest.or(self.blamed.last().copied()).map(|fault| Culprit {
+            traced_nodes: if self.has_suspect_outage { fault.nodes.clone() } else { Vec::new() },
+            ..Culprit::of(fault, point_of(&fault), &data.history)
+        });
         Cause {
             signature,
             kind: anomaly.kind.clone(),
             sentence: anomaly.sentence.to_string(),
             suspects: classes(&suspects),
             blamed,
-            culprit: likeliest.map(|fault| Culprit::of(fault, point_of(&fault), &data.history)),
+            culprit,
             losses: classes(&self.losses),
             points: Vec::from_iter(points.collect::<BTreeSet<_>>()),
             point,

@@ -16,12 +16,15 @@ pub struct Culprit {
     /// The key of its crash point, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,
+    /// Its nodes, if a trace shows that one of them was at work on an action that the broken rule names.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub traced_nodes: Vec<String>,
 }
 
 impl Culprit {
     pub(super) fn of(fault: &Fault, hit: Option<PointHit>, history: &History) -> Culprit {
         let phase = phase_at(history, fault.start_ns);
-        Culprit { kind: fault.fault.clone(), phase, point: hit.map(|hit| hit.key) }
+        Culprit { kind: fault.fault.clone(), phase, point: hit.map(|hit| hit.key), traced_nodes: Vec::new() }
     }
 }
 

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use serde_json::json;
-use squall_history::{Anomaly, Crash, FaultEvent, Op, Phase, Process, Receipt, Type, Verdict};
+use squall_checkers::Checker as _;
+use squall_checkers::domain::Convergence;
+use squall_history::{Anomaly, Crash, FaultEvent, History, Op, Phase, Process, Receipt, Type, Verdict};
 
 use super::signature::without_numbers;
 use super::*;
@@ -56,6 +58,25 @@ pub(super) fn findings(runs: &[RunData], known: &str) -> Vec<String> {
     let hunt = Hunt { dir: PathBuf::new(), header, runs: runs.iter().map(run).collect() };
     let line = |it: &Finding| format!("{} {}: {}", it.status, it.hits.len(), it.signature.title());
     hunt.findings().iter().map(line).collect()
+}
+
+#[test]
+fn a_divergence_includes_the_elements_that_only_some_replicas_lack() {
+    let anomalies = |reads: [&[u64]; 2]| {
+        let pair = |op: Op, value| [op.clone(), op.kind(Type::Ok).value(value)];
+        let adds = [1, 2].map(|element| pair(Op::new("add").value(element), json!(element)));
+        let reads =
+            [0, 1].map(|at| pair(Op::new("read").process(Process::Client(at)), json!(reads[at as usize])));
+        let history = History::from_iter(adds.into_iter().chain(reads).flatten());
+        let config =
+            RunConfig { nodes: vec!["n1".into(), "n2".into()], concurrency: 2, ..RunConfig::default() };
+        let verdict = Some(Convergence::new().check(&history));
+        let causes = Cause::of_run(&RunData { history, verdict, config, ..RunData::default() });
+        Vec::from_iter(causes.into_iter().map(|cause| cause.kind))
+    };
+    assert_eq!(anomalies([&[1, 2], &[2]]), ["divergence"]);
+    assert_eq!(anomalies([&[1], &[]]), ["divergence", "lost-update"]);
+    assert_eq!(anomalies([&[1], &[1]]), ["lost-update"]);
 }
 
 #[test]

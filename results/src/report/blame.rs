@@ -82,6 +82,12 @@ impl<'a> Witnesses<'a> {
         loss.into_iter().flat_map(|it| it.survived).chain(intact.faults).collect()
     }
 
+    /// Whether the anomaly is about a lost element that some node still has.
+    pub(crate) fn is_partial_loss(&self, anomaly: &Anomaly) -> bool {
+        let holders = || Holders::read(&self.data.config, &self.data.history, anomaly);
+        crate::anomalies::reports_loss(&anomaly.kind) && holders().is_some_and(|it| !it.with.is_empty())
+    }
+
     /// The faults that the report names with the anomaly, in its order.
     pub(crate) fn blamed<'b>(&self, anomaly: &Anomaly, bands: &'b [Fault]) -> Vec<&'b Fault> {
         faults(self.data, &self.effects, anomaly, &self.ops.witness(anomaly), bands)

@@ -65,7 +65,8 @@ impl<'a> Holders<'a> {
         is_missing.then(|| Holders::read(&data.config, &data.history, anomaly)).flatten().unwrap_or_default()
     }
 
-    fn read(config: &'a RunConfig, history: &History, anomaly: &Anomaly) -> Option<Holders<'a>> {
+    /// `None` unless the witness has an add.
+    pub(super) fn read(config: &'a RunConfig, history: &History, anomaly: &Anomaly) -> Option<Holders<'a>> {
         let key = anomaly.key.as_ref();
         let mut events = anomaly.witness.iter().filter(|&&at| at < history.len()).map(|&at| history.get(at));
         let element = value_at(key, events.clone().find(|event| event.f() == "add")?)?;

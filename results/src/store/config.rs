@@ -1,11 +1,12 @@
 //! The configuration of a run: `run.toml`.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use squall_base::client_node;
 use squall_base::shell::shell_quoted;
 use squall_history::{Origin, Process, node_names};
 
-use super::traces::Suspect;
+use super::traces::{Suspect, SuspectOutage};
 use crate::Timestamp;
 
 /// Everything needed to repeat a run: `run.toml`. Unknown fields, such as those of a newer squall, are kept in `extra`.
@@ -86,6 +87,7 @@ const EARLIER_FAULTS: &str = "earlier_faults";
 
 /// The keys of the conclusions from traces.
 const SUSPECTS: &str = "suspects";
+const SUSPECT_OUTAGES: &str = "suspect_outages";
 const CALLED: &str = "called_service";
 
 /// A key in [`RunConfig::extra`]: see [`RunConfig::clients_move`].
@@ -271,14 +273,32 @@ impl RunConfig {
     }
 
     /// Records the conclusions from the traces: the suspect faults, and the only service that the actions call.
-    pub(crate) fn set_traced(&mut self, suspects: &[Suspect], called: Option<&str>) {
-        let suspects = toml::Value::try_from(suspects).ok().filter(|_| !suspects.is_empty());
-        self.extra.extend(suspects.map(|all| (SUSPECTS.to_owned(), all)));
+    pub(crate) fn set_traced(
+        &mut self,
+        suspects: &[Suspect],
+        outages: &[SuspectOutage],
+        called: Option<&str>,
+    ) {
+        self.set_list(SUSPECTS, suspects);
+        self.set_list(SUSPECT_OUTAGES, outages);
         self.extra.extend(called.map(|service| (CALLED.to_owned(), service.into())));
     }
 
     pub(crate) fn suspects(&self) -> Vec<Suspect> {
-        self.extra.get(SUSPECTS).and_then(|all| all.clone().try_into().ok()).unwrap_or_default()
+        self.list(SUSPECTS)
+    }
+
+    pub(crate) fn suspect_outages(&self) -> Vec<SuspectOutage> {
+        self.list(SUSPECT_OUTAGES)
+    }
+
+    fn set_list(&mut self, key: &str, items: &[impl Serialize]) {
+        let list = toml::Value::try_from(items).ok().filter(|_| !items.is_empty());
+        self.extra.extend(list.map(|list| (key.to_owned(), list)));
+    }
+
+    fn list<T: DeserializeOwned>(&self, key: &str) -> Vec<T> {
+        self.extra.get(key).and_then(|list| list.clone().try_into().ok()).unwrap_or_default()
     }
 
     /// Whether the clients are actions that choose among several services, so that their own nodes say nothing.

@@ -81,3 +81,11 @@ pub(crate) struct Suspect {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_unnamed: bool,
 }
+
+/// A fault at no call that hit a node which was at work on an action that the rule broken at `broken_ns` names.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SuspectOutage {
+    pub(crate) broken_ns: u64,
+    /// The fault's number in the journal.
+    pub(crate) fault: u64,
+}

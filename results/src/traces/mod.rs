@@ -16,12 +16,15 @@ use squall_base::secrets::secret_in;
 use squall_history::call_acts::CallError;
 use squall_history::exchanges::{Exchange, Exchanges, numbers_in};
 use squall_history::text::shortened;
-use squall_history::{Anomaly, Evaluation, FaultEvent, History, RemoteCall, RuleKind, Verdict};
+use squall_history::{
+    Anomaly, Evaluation, Fault, FaultEvent, History, JournalEffects, RemoteCall, RuleKind, Verdict,
+};
 
 use self::relate::Relation;
 use crate::anomalies::{NOT_RECOVERED, broken_ns};
+use crate::intents::faults_from_intent;
 use crate::store::points::PointsFile;
-use crate::store::traces::{Basis, Comparison, Step, Suspect, Suspicion, Trace};
+use crate::store::traces::{Basis, Comparison, Step, Suspect, SuspectOutage, Suspicion, Trace};
 use crate::{CallFault, Run, RunData, broken_evaluation};
 
 /// The most broken rules that are traced, and the most actions of each in which suspects are sought.
@@ -54,11 +57,11 @@ impl Run {
     ) -> Result<()> {
         let relation = Relation::of(history, calls);
         let (mut file, mut config) = (self.points_file()?, self.config()?);
-        let Traced { suspects, wrong } = Traced::of(&relation, history, journal, verdict);
+        let Traced { suspects, outages, wrong } = Traced::of(&relation, history, journal, verdict);
         for (actions, broken_ns) in wrong {
             file.traces.extend(relation.comparison(&actions, broken_ns, hide));
         }
-        config.set_traced(&suspects, relation.note_actions(&mut file));
+        config.set_traced(&suspects, &outages, relation.note_actions(&mut file));
         self.write_config(&config).and_then(|()| self.write_points_file(&file))
     }
 }
@@ -69,7 +72,7 @@ impl RunData {
         if let Some(verdict) = self.verdict.as_ref().filter(|_| !calls.calls.is_empty()) {
             let traced =
                 Traced::of(&Relation::of(&self.history, calls), &self.history, &self.faults, verdict);
-            self.config.set_traced(&traced.suspects, None);
+            self.config.set_traced(&traced.suspects, &traced.outages, None);
         }
     }
 }
@@ -77,6 +80,8 @@ impl RunData {
 /// The conclusions from the traces of a run.
 struct Traced {
     suspects: Vec<Suspect>,
+    /// For each broken rule that has no suspect among the faults at calls, the likeliest of the others.
+    outages: Vec<SuspectOutage>,
     /// For each violation, the actions that went wrong, and its time.
     wrong: Vec<(Vec<usize>, u64)>,
 }
@@ -84,20 +89,28 @@ struct Traced {
 impl Traced {
     fn of(relation: &Relation<'_>, history: &History, journal: &[FaultEvent], verdict: &Verdict) -> Traced {
         let faults = CallFault::all(journal);
-        let (mut suspects, mut wrong) = (Vec::new(), Vec::new());
-        let spans = squall_history::faults(journal, history.end_ns());
+        let (mut suspects, mut outages, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
+        let spans = faults_from_intent(journal, history.end_ns());
         let healed_ns = spans.iter().map(|fault| (fault.id, fault.end_ns)).collect();
+        let effects = JournalEffects::new(journal);
+        let is_outage = |span: &&Fault| {
+            !span.failed && !effects.only_delays(span) && faults.iter().all(|it| it.id != span.id)
+        };
+        let all_outages = Vec::from_iter(spans.iter().filter(is_outage));
         let broken =
             verdict.all_anomalies().into_iter().filter_map(|it| Some((it, broken_evaluation(history, it)?)));
         for (anomaly, evaluation) in broken.take(RULES_MAX) {
             let ((named, most), broken_ns) =
                 (relation.named_by(history, anomaly, &evaluation), evaluation.time_ns);
-            suspects.extend(
-                named
-                    .iter()
-                    .take(ACTIONS_MAX)
-                    .flat_map(|&it| relation.suspects(it, &faults, &healed_ns, broken_ns, most)),
-            );
+            let first = &named[..named.len().min(ACTIONS_MAX)];
+            let at_calls =
+                first.iter().flat_map(|&it| relation.suspects(it, &faults, &healed_ns, broken_ns, most));
+            let at_calls = Vec::from_iter(at_calls);
+            if at_calls.is_empty() {
+                let outage = first.iter().find_map(|&it| relation.outage_near(it, &all_outages, broken_ns));
+                outages.extend(outage.map(|fault| SuspectOutage { broken_ns, fault: fault.id }));
+            }
+            suspects.extend(at_calls);
             // Only such a rule has given all actions the time to finish.
             if evaluation.rule.kind == RuleKind::Eventually {
                 let unfinished = relation.unfinished().into_iter().take(UNNAMED_MAX);
@@ -114,7 +127,7 @@ impl Traced {
             suspects.extend(relation.suspects_of_outage(&outage, &faults, broken_ns));
             wrong.push((vec![outage.first_failure()], broken_ns));
         }
-        Traced { suspects, wrong }
+        Traced { suspects, outages, wrong }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use squall_history::Fault;
 use squall_history::exchanges::Exchange;
 use squall_history::node_names::service;
 
@@ -47,15 +48,9 @@ impl Relation<'_> {
         let unreached =
             if self.actions[action].is_ok { self.unreached(action, &trace) } else { BTreeSet::new() };
         let suspect = |(fault, rank): (&CallFault, u32)| {
-            let time_ns = fault.time_ns as i64;
-            // A node that is down or paused affects the actions that need it meanwhile, and those that it meets next.
-            let back_ns = healed_ns.get(&fault.id).filter(|_| !breaks_call(fault));
-            let end_ns = back_ns.map_or(time_ns, |&ns| ns as i64 + NEAR_NS);
-            let is_near = |(call, _): &(&Exchange, _)| {
-                call.start_ns <= end_ns
-                    && time_ns < call.end_ns.unwrap_or(call.start_ns) + NEAR_NS
-                    && self.nodes(call).iter().any(|node| fault.nodes.contains(node))
-            };
+            let back_ns = healed_ns.get(&fault.id).copied().filter(|_| !breaks_call(fault));
+            let is_near =
+                |(call, _): &(&Exchange, _)| self.is_near(call, &fault.nodes, fault.time_ns, back_ns);
             let suspicion = match trace.iter().find(|(call, _)| call.arm == Some(fault.arm)) {
                 Some((_, basis)) if *basis > Basis::Overlap => Suspicion::InTrace,
                 Some(_) => Suspicion::Near,
@@ -78,6 +73,30 @@ impl Relation<'_> {
         let mut earlier = Vec::from_iter(faults.iter().filter(|fault| fault.time_ns <= broken_ns));
         earlier.sort_by_cached_key(|fault| self.unlikeliness(action, &trace, &unreached, fault));
         earlier.into_iter().zip(0..).filter_map(suspect).collect()
+    }
+
+    /// The first of these faults before `broken_ns` that began near the trace of an action. Its length does not count,
+    /// since a long fault would be near every action.
+    pub(super) fn outage_near<'f>(
+        &self,
+        action: usize,
+        faults: &[&'f Fault],
+        broken_ns: u64,
+    ) -> Option<&'f Fault> {
+        let trace = self.trace(action);
+        let mut earlier = faults.iter().copied().filter(|fault| fault.start_ns <= broken_ns);
+        earlier.find(|fault| {
+            trace.iter().any(|(call, _)| self.is_near(call, &fault.nodes, fault.start_ns, None))
+        })
+    }
+
+    /// Whether a fault hit one of the nodes of a call during it, or soon after. A node that is down or paused until
+    /// `back_ns` also affects the calls that need it meanwhile, and those that it meets next.
+    fn is_near(&self, call: &Exchange, nodes: &[String], time_ns: u64, back_ns: Option<u64>) -> bool {
+        let end_ns = back_ns.map_or(time_ns as i64, |ns| ns as i64 + NEAR_NS);
+        call.start_ns <= end_ns
+            && (time_ns as i64) < call.end_ns.unwrap_or(call.start_ns) + NEAR_NS
+            && self.nodes(call).iter().any(|node| nodes.contains(node))
     }
 
     /// Whether a fault hit an action that had just shared a call with this one. An error may drop the rest of a batch.

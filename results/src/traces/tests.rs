@@ -1,10 +1,11 @@
 //! Tests of the relation of calls to actions, and of the blame that follows from it.
 
 use squall_checkers::{Budget, Judge};
-use squall_history::{Op, Origin, Process, RemoteCall, Rule, RuleKind, Truth, Type};
+use squall_history::{Op, Origin, Phase, Process, RemoteCall, Rule, RuleKind, Truth, Type};
 
 use super::*;
 use crate::calls::tests::entries;
+use crate::hunt::Cause;
 use crate::{CallStory, Report, RunConfig, RunData, Suspicion};
 
 const MS: u64 = 1_000_000;
@@ -26,7 +27,16 @@ const ORDER: [(i64, i64, u64, &str, &str, &str); 9] = [
 
 /// An order every 100 ms, and a rule that names the third. Each fault is (order, index in `ORDER`).
 fn traced(orders: u64, faults: &[(u64, usize)]) -> (RunData, PointsFile, String) {
-    let (mut log, mut events, mut journal) = (Exchanges::default(), Vec::new(), Vec::new());
+    traced_beside(Vec::new(), orders, faults)
+}
+
+/// The same with further entries in the journal.
+fn traced_beside(
+    mut journal: Vec<FaultEvent>,
+    orders: u64,
+    faults: &[(u64, usize)],
+) -> (RunData, PointsFile, String) {
+    let (mut log, mut events) = (Exchanges::default(), Vec::new());
     for (.., key, _, _) in ORDER {
         let mut call = RemoteCall::default();
         [call.from, call.to, call.name] = crate::calls::parts(key).unwrap().map(str::to_owned);
@@ -94,6 +104,31 @@ fn the_fault_in_the_trace_is_blamed_among_many() {
     assert_eq!(suspicions, [None, Some(Suspicion::InTrace), Some(Suspicion::Near), None]);
     assert_eq!(story.cause.unwrap().arm, 2);
     assert_eq!(self::story(&[(2, 3), (2, 6), (15, 4)]).lines(9).last().unwrap(), "and 1 more");
+}
+
+#[test]
+fn the_outage_of_a_node_that_was_at_work_on_the_failing_action_is_blamed_and_not_the_last() {
+    let blamed = |outages: &[(&str, &str, u64)], faults| {
+        let entries = outages.iter().zip(10..).flat_map(|(&(kind, node, ms), id)| {
+            [(Phase::Intent, ms), (Phase::Injected, ms), (Phase::Healed, ms + 10)].map(|(phase, ms)| {
+                FaultEvent {
+                    id,
+                    phase,
+                    time_ns: ms * MS,
+                    fault: kind.into(),
+                    nodes: vec![node.into()],
+                    ..FaultEvent::default()
+                }
+            })
+        });
+        let (data, ..) = traced_beside(entries.collect(), 20, faults);
+        let Cause { culprit, blamed, .. } = Cause::of_run(&data).remove(0);
+        [blamed, culprit.unwrap().traced_nodes].concat().join(" ")
+    };
+    let (idle, last) = (("pause", "mail-2", 220), ("pause", "db-2", 1500));
+    assert_eq!(blamed(&[idle, ("kill", "db-2", 250), last], &[]), "kill db-2");
+    assert_eq!(blamed(&[idle, ("kill", "db-2", 900), last], &[]), "pause");
+    assert_eq!(blamed(&[("kill", "db-2", 250), last], &[(2, 6)]), "pause", "a call is suspect");
 }
 
 #[test]

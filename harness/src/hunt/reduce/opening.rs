@@ -164,8 +164,8 @@ impl Cases<'_> {
         let stored = TestSpec::of_run(&config)?;
         let mut spec = TestSpec { actions: stored.actions.clone(), ..spec.cloned().unwrap_or(stored) };
         let ends_run = |cause: &Cause| {
-            let mut rules = hunt.header.rules.iter().map(|it| &it.totals.rule);
-            rules.any(|it| Some(&*it.name) == cause.signature.rule() && it.kind != RuleKind::Eventually)
+            let kind = cause.signature.rule().and_then(|name| hunt.header.rule_kind(name));
+            kind.is_some_and(|kind| kind != RuleKind::Eventually)
         };
         // If nothing else can end a trial first, it need not go on after this rule is broken.
         spec.keep_going &= !run.causes.iter().filter(|it| ends_run(it)).eq([cause]);
@@ -205,14 +205,12 @@ impl Cases<'_> {
         })
     }
 
-    /// Whether a violation points to faults that another case of its symptom will not try soon: by its trace, by a
-    /// silent connection that has a trial, or as the only fault of its run while that case still has several.
+    /// Whether a violation points to faults that another case of its symptom will not try soon: by a trace of another
+    /// mistake, by a silent connection that has a trial, or more clearly.
     pub(super) fn has_own_suspects(&self, run: &HuntRun, cause: &Cause, other: &Examined) -> bool {
-        let experiments = &other.case.experiments;
-        let is_simpler = run.faults == 1 && !experiments.is_established() && experiments.fault_count() > 1;
         cause.is_traced_apart_from(&other.cause)
             || self.tries_silence_of(cause) && !self.tries_silence_of(&other.cause)
-            || is_simpler
+            || other.case.is_vaguer_than(run, cause)
     }
 
     /// The violation of a finding to examine next, if one is due.

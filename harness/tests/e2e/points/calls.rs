@@ -406,6 +406,43 @@ run()
 }
 
 #[test]
+fn a_lost_item_is_traced_to_the_kill_of_the_service_that_had_just_taken_it() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = services(&["front"], "front");
+    let test = r#"
+from squall import action, eventually, run
+paid = []
+
+@action
+def pay(t):
+    order = t.unique()
+    if t.http("POST", "front:7000/pay", order).status == 200:
+        paid.append(order)
+
+@eventually(within="1s")
+def everybody_is_charged(t):
+    orders, charges = paid[::-1], t.http("GET", "ledger:7000/charges").body
+    for order in orders:
+        assert str(order) in charges, f"order {order} was not charged"
+
+run()
+"#;
+    folder.write("test.py", test);
+    let steps =
+        "[{ at = '3s', for = '1ms', fault = 'kill@ledger' }, { at = '6s', for = '200ms', fault = 'pause' }]";
+    folder.write("two.toml", format!("points = 'calls'\nstep = {steps}"));
+    let args = "test -t app.toml -c 2 --rate 100 --time-limit 7s --schedule two.toml";
+    folder.squall_with_faults(args, &["kill", "pause"]).code(1);
+    let run = folder.latest();
+    fits("run.toml", &[serde_json::to_value(run.config()).unwrap()]);
+    let causes = Cause::of_run(&Run::at(run.path("")).load().unwrap());
+    assert_eq!(causes[0].guess(), ["kill"]);
+    assert_eq!(causes[0].culprit.as_ref().unwrap().traced_nodes, ["ledger"]);
+}
+
+#[test]
 fn a_failed_recovery_is_traced_to_the_fault_at_which_the_failures_began() {
     if !has(&["python3"]) {
         return;

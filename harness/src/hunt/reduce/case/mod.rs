@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
+use squall_checkers::history::node_names::service;
 use squall_checkers::history::pauses::Choice;
 use squall_checkers::history::{DeadLoop, FinalRecovery};
 use squall_nemeses::{Effects, Mention};
@@ -124,7 +125,7 @@ impl Case {
         let culprit = culprit_of(cause).filter(|_| guess.is_none());
         let mut experiments = Experiments::new(parts, &kept, guess.or(suggested).or(none), budget);
         if let Some((culprit, suspicion)) = culprit {
-            for at in (0..faults.len()).filter(|&at| may_be(&faults[at].0, culprit)) {
+            for at in places_of(culprit, &faults) {
                 experiments.culprits.push(at);
                 if let Some(suspicion) = suspicion {
                     experiments.suspect(at, suspicion);
@@ -187,6 +188,14 @@ impl Case {
                 self.forms.insert(alone, short);
             }
         }
+    }
+
+    /// Whether it is open, and lacks what settles the violation of this run quickly: a single fault, or one in a trace.
+    pub(super) fn is_vaguer_than(&self, run: &HuntRun, cause: &Cause) -> bool {
+        let experiments = &self.experiments;
+        let is_simpler = run.faults == 1 && experiments.fault_count() > 1;
+        let is_better_traced = cause.is_traced() && !experiments.has_suspect_in_trace();
+        !experiments.is_established() && (is_simpler || is_better_traced)
     }
 
     /// Takes over what a hunt's trials have shown to be needed.
@@ -283,13 +292,31 @@ impl Case {
 }
 
 /// The fault that the history blames most, unless faults at calls may explain the violation. The outage at which a loop
-/// has stopped counts as in its trace.
+/// has stopped counts as in its trace, and one of a node that was at work on the failing action as near it.
 fn culprit_of(cause: &Cause) -> Option<(&Culprit, Option<Suspicion>)> {
     let culprit = cause.culprit.as_ref()?;
     if cause.kind == DeadLoop::ANOMALY && cause.calls.iter().all(|it| it.suspicion.is_none()) {
         return Some((culprit, Some(Suspicion::InTrace)));
     }
+    if !culprit.traced_nodes.is_empty() {
+        return Some((culprit, Some(Suspicion::Near)));
+    }
     cause.calls.is_empty().then_some((culprit, None))
+}
+
+/// The indices of the faults that may be the culprit. Those that name its traced nodes exclude the others.
+fn places_of(culprit: &Culprit, faults: &[(Mention, Need)]) -> Vec<usize> {
+    let names_node = |&at: &usize| {
+        let named = service_of(&faults[at].0);
+        named.is_some_and(|named| {
+            culprit.traced_nodes.iter().any(|node| named == *node || named == service(node))
+        })
+    };
+    let mut places = Vec::from_iter((0..faults.len()).filter(|&at| may_be(&faults[at].0, culprit)));
+    if places.iter().any(names_node) {
+        places.retain(names_node);
+    }
+    places
 }
 
 /// The caller at whose call a fault is injected, or else the nodes that it names.

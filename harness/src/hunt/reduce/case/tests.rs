@@ -145,7 +145,7 @@ fn the_fault_that_the_history_blames_is_tried_first_alone_and_then_with_its_phas
         { for = '2s', step = [{ fault = 'kill@n2', for = '1s' }, { fault = 'pause@n1', for = '1s' }] },
         { for = '2s', step = [{ fault = 'kill@n3', for = '1s' }] },
     ]";
-    let culprit = Some(Culprit { kind: "kill".into(), phase: 1, point: None });
+    let culprit = Some(Culprit { kind: "kill".into(), phase: 1, ..Culprit::default() });
     let (mut case, begin) = opened(schedule, &Cause { culprit, ..broken("kept", &["kill", "pause"]) });
     assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n2"]);
     assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n2", "pause@n1"]);
@@ -158,7 +158,8 @@ fn a_blamed_crash_point_is_tried_with_the_restart_that_leads_to_it() {
         { when = 'point:fsync:log:00000b', fault = 'kill@n2', for = '1s' },
         { fault = 'kill@n3', for = '1s' },
     ]";
-    let culprit = Some(Culprit { kind: "kill".into(), phase: 0, point: Some("fsync:log:00000a".into()) });
+    let culprit =
+        Some(Culprit { kind: "kill".into(), point: Some("fsync:log:00000a".into()), ..Culprit::default() });
     let (mut case, begin) = opened(schedule, &Cause { culprit, ..broken("kept", &["kill"]) });
     assert_eq!(begin(&mut case).unwrap().test.faults(), ["kill@n1", "kill@n3"]);
 }
@@ -194,7 +195,7 @@ fn the_trials_of_one_violation_establish_another_that_needs_the_same_fault() {
 
 #[test]
 fn one_trial_establishes_the_outage_at_which_a_loop_has_stopped_but_not_that_of_a_rule() {
-    let culprit = Some(Culprit { kind: "pause".into(), phase: 0, point: None });
+    let culprit = Some(Culprit { kind: "pause".into(), ..Culprit::default() });
     for (kind, is_enough) in [(DeadLoop::ANOMALY, true), ("broken-rule", false)] {
         let cause = Cause {
             kind: kind.into(),
@@ -212,7 +213,7 @@ fn one_trial_establishes_the_outage_at_which_a_loop_has_stopped_but_not_that_of_
 
 #[test]
 fn a_trial_that_was_stopped_counts_for_nothing_and_is_made_again() {
-    let culprit = Some(Culprit { kind: "pause".into(), phase: 0, point: None });
+    let culprit = Some(Culprit { kind: "pause".into(), ..Culprit::default() });
     let cause =
         Cause { kind: DeadLoop::ANOMALY.into(), culprit, ..broken("sent", &["kill", "pause", "clock"]) };
     for was_overdue in [false, true] {
@@ -271,4 +272,43 @@ fn one_trial_establishes_a_silent_connection_only_beside_a_control_and_many_vali
     assert_eq!(needs(500, clean(190.0)), None, "the violation may need only time");
     assert_eq!(needs(500, None), None);
     assert_eq!(needs(500, Some(showing(&[&cause]))), Some(Vec::new()));
+}
+
+/// Regression: a job that was lost at its fetch got no trial, because a run with a fault near it had come first.
+#[test]
+fn a_case_without_a_fault_in_a_trace_does_not_stand_in_for_a_run_with_one() {
+    let schedule = "step = [{ fault = 'call:error@n1>n2 GET', for = '1s' }]";
+    let [near, traced] = [Suspicion::Near, Suspicion::InTrace].map(|suspicion| {
+        let mut fault = CallFault::default();
+        (fault.act, fault.call, fault.suspicion) = ("error".into(), "n1>n2 GET".into(), Some(suspicion));
+        Cause { calls: vec![fault], ..broken("sent", &["network"]) }
+    });
+    let is_vaguer = |examined, other| opened(schedule, examined).0.is_vaguer_than(&showing(&[other]), other);
+    assert!(is_vaguer(&near, &traced));
+    assert!(!is_vaguer(&near, &near) && !is_vaguer(&traced, &traced) && !is_vaguer(&traced, &near));
+}
+
+#[test]
+fn the_kill_of_a_node_that_was_at_work_on_the_failing_action_is_tried_first_and_needs_fewer_trials() {
+    let schedule = "step = [
+        { fault = 'kill@n1', for = '1s' }, { fault = 'kill@n2', for = '1s' }, { fault = 'kill@n3', for = '1s' },
+    ]";
+    let tests = |traced_nodes: Vec<String>| {
+        let culprit = Some(Culprit { kind: "kill".into(), traced_nodes, ..Culprit::default() });
+        let cause = Cause { culprit, ..broken("kept", &["kill"]) };
+        let (mut case, begin) = opened(schedule, &cause);
+        let mut tests = Vec::new();
+        while !case.experiments.is_established() {
+            let Begun { nth, test, .. } = begin(&mut case).unwrap();
+            let is_hit = test.faults().contains(&"kill@n2".to_owned());
+            case.learn(nth, &if is_hit { showing(&[&cause]) } else { showing(&[]) }, 1000);
+            tests.push(test.faults().join(" "));
+        }
+        tests
+    };
+    let traced = tests(vec!["n2".into()]);
+    assert_eq!(traced[0], "kill@n2");
+    assert_eq!(traced.iter().filter(|test| !test.is_empty()).count(), 2, "{traced:?}");
+    assert!(traced.contains(&String::new()), "a control is still made");
+    assert!(traced.len() + 2 <= tests(Vec::new()).len(), "{traced:?}");
 }

@@ -8,6 +8,7 @@
 //!   names no more undisturbed actions than there were faults. Earlier runs in which the rule held can serve as the
 //!   clean run.
 //! - The fault at which a loop has stopped counts as in its trace, also if it is not at a call.
+//! - If no fault at a call is suspect, an outage of a node that was at work on the failing action counts as near.
 //! - A connection that stays silent for ever is established by one hit and one clean run of the same length, if other
 //!   runs had five times as many actions without the violation. Each of its trials takes minutes.
 //! - Any other suspect must show the violation in two of two trials, or in three, and needs the usual number of clean
