@@ -231,9 +231,9 @@ impl Hunt {
         let Some(link) = lead.needed_silence(self) else { return false };
         let suspects_link = |&hit| {
             let cause = self.cause(hit);
-            let has_only_silences = cause.earlier.len() == 1 && cause.calls.iter().all(CallFault::is_silence);
-            let mut on_link = cause.chief_suspects().filter(|it| it.silent_link() == Some(link));
-            on_link.any(|it| it.suspicion.is_some() || has_only_silences)
+            let is_on_link = |fault: &CallFault| fault.silent_link() == Some(link);
+            let has_no_other = cause.earlier.len() == 1 && cause.calls.iter().all(is_on_link);
+            cause.chief_suspects().any(|it| is_on_link(it) && (it.suspicion.is_some() || has_no_other))
         };
         match finding.is_established {
             true => finding.needed_silence(self) == Some(link),
@@ -267,17 +267,24 @@ impl Hunt {
             && apart.iter().all(|cause| !cause.earlier.is_empty() && may_follow(cause))
     }
 
-    /// Joins each finding with the first earlier one that `is_same_defect`.
+    /// Joins each finding with the first earlier one that `is_same_defect`. If its evidence is the best, it takes all
+    /// of them, as it would have if it had come first.
     fn gather(&self, findings: &mut Vec<Finding>, is_same_defect: impl Fn(&Finding, &Finding) -> bool) {
         for mut next in std::mem::take(findings) {
-            let Some(lead) = findings.iter_mut().find(|it| is_same_defect(it, &next)) else {
+            let Some(first) = findings.iter().position(|it| is_same_defect(it, &next)) else {
                 findings.push(next);
                 continue;
             };
-            if next.evidence(self) > lead.evidence(self) {
-                std::mem::swap(lead, &mut next);
+            if next.evidence(self) <= findings[first].evidence(self) {
+                findings[first].absorb(next);
+                continue;
             }
-            lead.absorb(next);
+            let is_variant =
+                |it: &mut Finding| it.evidence(self) < next.evidence(self) && is_same_defect(it, &next);
+            for variant in Vec::from_iter(findings.extract_if(first.., is_variant)) {
+                next.absorb(variant);
+            }
+            findings.insert(first, next);
         }
     }
 
@@ -591,6 +598,25 @@ mod tests {
         assert_eq!([untraced(&["network"]), untraced(&["kill", "network"])], [1, 2]);
         assert_eq!(findings(vec![silent("a>b PUT", rule())], 0), 2, "two guesses");
         assert_eq!(findings(vec![silent("a>b PUT", rule()), after("error", "a>b PUT", rule())], 1), 2);
+    }
+
+    /// Regression: only the first of the earlier guesses became a variant.
+    #[test]
+    fn the_order_of_the_runs_does_not_decide_which_guesses_are_variants() {
+        let runs = ["POLL", "LISTEN", "PING"].map(|name| {
+            let fault = traced(&format!("a>b {name}")).remove(0);
+            let calls = vec![CallFault { act: "lose-request+forever".into(), ..fault }];
+            HuntRun {
+                causes: vec![Cause { calls, ..dead(&format!("{name} stopped")) }],
+                ..HuntRun::default()
+            }
+        });
+        for established in 0..runs.len() {
+            let mut hunt = hunt(runs.clone(), &[(established, established, &["network"])]);
+            hunt.header.inquiries[0].faults = vec!["the fault".into()];
+            let [finding] = &hunt.findings()[..] else { panic!("{:?}", titles(&hunt)) };
+            assert!(finding.is_established && finding.variants.len() == 2);
+        }
     }
 
     #[test]

@@ -71,7 +71,9 @@ struct Claim {
 impl Claim {
     /// The urgency of its next trial, and its place among the equally urgent ones.
     fn rank(self) -> (Urgency, impl Ord) {
-        let (turn, (hits, runs)) = (self.trials / TURN, self.rate);
+        let (hits, runs) = self.rate;
+        // The cases of one run repeat the same test, and must not each get their own turns for that.
+        let turn = self.trials.max(runs) / TURN;
         let is_early = turn == 0 || turn == 1 && hits > 0 && hits * RARE >= runs;
         let (urgency, delay) = match self.established {
             // Few leads show anything, but one trial tells.
@@ -213,7 +215,8 @@ mod tests {
             ("a lead", Urgency::Usual, Claim { is_lead: true, has_hint: true, ..further }),
             ("a frequent race", Urgency::Usual, Claim { hinders_search: true, ..established(0) }),
             ("a rare guess", Urgency::Usual, guess(6, (1, 4))),
-            ("a test with needless faults", Urgency::Usual, established(5)),
+            ("a guess that the trials of others have missed", Urgency::Usual, guess(1, (0, 12))),
+            ("a test with needless faults", Urgency::Usual, Claim { trials: 6, ..established(5) }),
             ("a further run", Urgency::Usual, further),
             ("a rare race", Urgency::Spare, established(0)),
         ];
