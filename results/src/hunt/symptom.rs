@@ -8,11 +8,16 @@
 //!   explain it, or if it is a lost write that may be one of the finding's stale reads.
 //! - A known finding: the error line must contain the entry's, if it has one. Another anomaly counts if the entry's
 //!   lost writes explain it.
+//!
+//! Except for a known finding, crashes without a message count as the same if both are signals of a bad address.
 
 use super::signature::{log_matches, without_numbers};
 use super::{Cause, Signature};
 use crate::anomalies::{CRASH, LOST_WRITE, STALE_READ, family, is_node_failure};
 use crate::report::DESTROYS;
+
+/// A wild pointer raises either of these, depending on where it points.
+const BAD_ADDRESS: [&str; 2] = ["SIGSEGV", "SIGBUS"];
 
 /// The anomaly and the error line by which a violation is recognized, whichever test shows it.
 #[derive(Clone, Debug)]
@@ -108,7 +113,9 @@ impl Symptom {
 
     fn has_line_of(&self, cause: &Cause) -> bool {
         let general = &cause.signature.log;
+        let are_bad_addresses = [&self.line, general].iter().all(|line| BAD_ADDRESS.contains(&line.as_str()));
         match self.source {
+            Source::Run | Source::Finding if are_bad_addresses => true,
             Source::Run => self.line == *general,
             Source::Finding => {
                 self.line.is_empty() == general.is_empty() && log_matches(&self.line, &cause.line, general)
@@ -168,6 +175,19 @@ impl Signature {
 mod tests {
     use super::super::tests::{crashed, data};
     use super::*;
+
+    /// Regression: damage to a mapped file gave two guesses, and the hits of each were misses for the other.
+    #[test]
+    fn the_signals_of_a_bad_address_are_one_symptom_but_each_needs_its_known_entry() {
+        let [bus, segv, abort] = ["SIGBUS", "SIGSEGV", "SIGABRT"].map(|signal| {
+            let signature = Signature { anomaly: CRASH.into(), log: signal.into(), ..Signature::default() };
+            Cause { signature, kind: CRASH.into(), ..Cause::default() }
+        });
+        let symptoms =
+            [Symptom::of(&bus), Symptom::of_finding(&bus.signature), Symptom::of_known(&bus.signature)];
+        assert_eq!(symptoms.each_ref().map(|it| it.is_shown_by(&segv)), [true, true, false]);
+        assert!(symptoms.iter().all(|it| it.is_shown_by(&bus) && !it.is_shown_by(&abort)));
+    }
 
     #[test]
     fn runs_findings_and_known_findings_agree_on_which_violations_are_the_same() {
