@@ -88,7 +88,7 @@ fn a_rerun_and_a_known_finding_keep_to_the_call_that_the_bug_needs() {
     let hunt = || {
         folder.squall_once(&format!("hunt -t pair.toml --schedule lose.toml -j 1 --trials 0 --json {FLAGS}"))
     };
-    accept(&folder, hunt()).says("the cause is a guess").says("at reply:api>shelf GET /add/N");
+    accept(&folder, hunt()).says("rests on a guess").says("at reply:api>shelf GET /add/N");
     let rerun = format!("rerun {} --runs 2", folder.latest().id());
 
     folder.write("posts", "");
