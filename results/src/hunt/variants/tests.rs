@@ -1,3 +1,5 @@
+//! Tests of the rules by which findings become variants of others.
+
 use squall_history::{DeadLoop, FinalRecovery, Rule};
 
 use super::super::inquiry::tests::{hunt, titles};
