@@ -159,6 +159,12 @@ fn import_schedule(again: &str, part: &Hunt, merged: &Hunt) -> Result<String> {
 }
 
 impl Store {
+    /// Whether a hunt was merged from hunts of this store that have since got further runs.
+    pub fn is_outdated(&self, hunt: &Hunt) -> bool {
+        let parts = hunt.header.merged.iter().filter_map(|id| self.hunt(id));
+        parts.map(|part| part.runs.len()).sum::<usize>() > hunt.runs.len()
+    }
+
     /// Copies a run from another store, unless this store already has it. Returns the run's id in this store.
     ///
     /// # Errors
