@@ -328,6 +328,18 @@ fn accepting_a_guess_accepts_each_of_its_runs_and_no_fault_at_another_call() {
     }
 }
 
+/// Regression: accepting a guess also accepted another bug that had broken the same rule.
+#[test]
+fn a_run_of_a_guess_stays_new_if_its_trace_points_to_another_mistake() {
+    let mut seen = hunt(&[run(&[("error", POP, 4000)]), run(&[("lose-reply", CHARGE, 2000)])]);
+    seen.runs[1].faults = 9;
+    seen.runs[1].causes[0].calls[0].suspicion = Some(crate::Suspicion::InTrace);
+    let guess = seen.findings().remove(0);
+    seen.header.known = guess.accepting(&seen).into_iter().map(|it| Known::new("", it, "reported")).collect();
+    let points = Vec::from_iter(seen.header.known.iter().map(|it| it.point.as_str()));
+    assert_eq!((points, guess.runs_still_new(&seen)), (vec![POP], 1));
+}
+
 #[test]
 fn a_run_of_a_guess_stays_new_if_its_entry_would_accept_every_call() {
     let data = run(&[("lose-reply", CHARGE, 2000)]);

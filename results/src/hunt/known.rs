@@ -100,7 +100,8 @@ impl Finding {
     /// neighbouring point, or with a fault at a random time.
     ///
     /// Any fault may be the cause of a guess, so its first signature has all the classes that its runs have in common,
-    /// and a call of its simplest run. Each run that is then left over gets a signature of its own.
+    /// and a call of its simplest run. Each run that is then left over gets a signature of its own, unless its trace
+    /// points to another mistake.
     pub fn accepting(&self, hunt: &Hunt) -> Vec<Signature> {
         let mut first = self.signature.without_point();
         let Some(example) = self.example_with_faults(hunt) else { return vec![first] };
@@ -116,7 +117,8 @@ impl Finding {
         }
         let mut signatures = vec![first];
         for (_, cause) in self.runs(hunt) {
-            if symptom.is_shown_by(cause) && !signatures.iter().any(|signature| signature.matches(cause)) {
+            let is_accepted = signatures.iter().any(|signature| signature.matches(cause));
+            if symptom.is_shown_by(cause) && !is_accepted && !cause.is_traced_apart_from(example) {
                 let own = Signature { faults: cause.suspects.clone(), ..cause.signature.without_point() };
                 let own = self.at_narrowest_call(own, cause, hunt);
                 // A partition has the class of a lost call, so its signature would accept every call.
