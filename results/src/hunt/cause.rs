@@ -84,8 +84,7 @@ pub struct Cause {
     /// Whether the anomaly is in the family of stale reads, although its witness has no read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_no_read: bool,
-    /// Whether the anomaly is a lost write that may be only a stale read: no fault had lost data, and the run ended
-    /// before later reads could tell.
+    /// Whether data that seems gone may only have been missed by stale reads: the run ended before its final reads.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_be_stale: bool,
     /// The seconds until the run had recovered or was cut off, which faults may make more than its time limit.
@@ -243,6 +242,11 @@ impl Cause {
             nth: 1,
             ..Cause::default()
         })
+    }
+
+    /// Whether it may be a stale read, and no fault had lost data.
+    pub(super) fn is_likely_stale(&self) -> bool {
+        self.may_be_stale && self.losses.is_empty()
     }
 
     /// Whether this violation is a loss of data that would also show as the anomaly.

@@ -4,8 +4,8 @@
 //!   power failure also counts as a kill.
 //! - A run joins a guessed finding with the same anomaly if all of the finding's faults were active at the anomaly or
 //!   up to 2 s before. Only writes lost after a power failure or file damage stay separate.
-//! - A run that ends at a missing element cannot tell a lost write from a stale read. Unless a fault may have lost
-//!   data, it joins a new finding of stale reads, and its trials go on to the final reads.
+//! - A run that ends at a missing element cannot tell a lost write from a stale read, so its trials go on to the
+//!   final reads. Unless a fault may have lost data, it joins a new finding of stale reads.
 //! - A finding of writes lost in a kill, a power failure or file damage includes the other anomalies that the loss
 //!   explains.
 
@@ -208,8 +208,8 @@ impl Hunt {
             Vec::from_iter(runs.flat_map(|(at, run)| (0..run.causes.len()).map(move |nth| (at, nth))));
         // With equally many suspect faults, lost writes come first, because they may explain other anomalies.
         hits.sort_by_key(|&hit| {
-            let Cause { signature, suspects, points, may_be_stale, .. } = self.cause(hit);
-            (*may_be_stale, suspects.len(), signature.anomaly != LOST_WRITE, points.len())
+            let cause @ Cause { signature, suspects, points, .. } = self.cause(hit);
+            (cause.is_likely_stale(), suspects.len(), signature.anomaly != LOST_WRITE, points.len())
         });
         let mut findings: Vec<Finding> = Vec::new();
         for known in &self.header.known {

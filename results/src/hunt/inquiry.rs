@@ -79,7 +79,7 @@ impl Inquiry {
         let needed = self.needed();
         match () {
             () if self.hits == 0 && self.is_established => "its run had no fault before it".to_owned(),
-            () if self.trials == 0 => "no trial has ended".to_owned(),
+            () if self.trials == 0 => "none of its own trials has ended".to_owned(),
             () if self.hits == 0 => format!("it did not recur in {trials}"),
             () if !self.is_established => format!("{shown}; {trials} left open which faults it needs"),
             () if needed.is_empty() => shown,
@@ -313,15 +313,22 @@ pub(super) mod tests {
     #[test]
     fn an_element_that_is_missing_when_a_run_ends_early_may_be_a_stale_read() {
         let cut = [("partition", 9, 21)];
-        let runs = |time_limit_s| {
-            let mut data = data("lost-write", &cut);
-            data.config.time_limit_s = time_limit_s;
-            [run(&data), run(&self::data("stale-read", &cut))]
+        let cut_off = |kind, faults: &[(&str, u64, u64)]| {
+            let mut data = data(kind, faults);
+            data.history.mark_cut_off();
+            run(&data)
         };
-        assert_eq!(titles(&hunt(runs(30.0), &[])), ["new 2: stale-read after a network fault (a guess)"]);
-        assert_eq!(titles(&hunt(runs(30.0), &[(1, 1, &["network"])])).len(), 1);
-        assert_eq!(titles(&hunt(runs(15.0), &[])).len(), 2);
-        let mut known = hunt(runs(30.0), &[]);
+        let beside_stale = |first| [first, run(&data("stale-read", &cut))];
+        for kind in ["lost-write", "dirty-read"] {
+            let runs = || beside_stale(cut_off(kind, &cut));
+            assert_eq!(titles(&hunt(runs(), &[])), ["new 2: stale-read after a network fault (a guess)"]);
+            assert_eq!(titles(&hunt(runs(), &[(1, 1, &["network"])])).len(), 1);
+        }
+        assert_eq!(titles(&hunt(beside_stale(lost(&cut)), &[])).len(), 2);
+        let killed = cut_off("lost-write", &[cut[0], ("kill", 12, 13)]);
+        assert!(killed.causes[0].may_be_stale);
+        assert_eq!(titles(&hunt(beside_stale(killed), &[])).len(), 2, "the kill may have lost it");
+        let mut known = hunt(beside_stale(cut_off("lost-write", &cut)), &[]);
         known.header.known = vec![Known { anomaly: "stale-read".into(), ..Known::default() }];
         assert!(titles(&known)[0].starts_with("new 1: lost-write"), "only trials can clear it");
     }

@@ -3,7 +3,7 @@
 //! Doubtful cases depend on what a violation is compared with:
 //!
 //! - One run, in trials, `rerun` and `shrink`: the error line must be equal, apart from numbers. A stale read also
-//!   counts if that run ended too early to tell its lost write from one.
+//!   counts if that run ended too early to tell its lost write from one, and no fault had lost data.
 //! - A new finding: the error line must contain the finding's. Another anomaly counts if the finding's lost writes
 //!   explain it, or if it is a lost write that may be one of the finding's stale reads.
 //! - A known finding: the error line must contain the entry's, if it has one. Another anomaly counts if the entry's
@@ -51,7 +51,7 @@ impl Symptom {
         if cause.signature.rule().is_none() {
             names.push(family(&cause.kind).to_owned());
         }
-        if cause.may_be_stale {
+        if cause.is_likely_stale() {
             names.push(STALE_READ.to_owned());
         }
         let Signature { log: line, assertion, .. } = cause.signature.clone();
@@ -97,7 +97,7 @@ impl Symptom {
     fn is_stale_read_behind(&self, cause: &Cause) -> bool {
         self.source == Source::Finding
             && self.names[0] == STALE_READ
-            && cause.may_be_stale
+            && cause.is_likely_stale()
             && self.faults.iter().all(|class| cause.suspects.contains(class))
     }
 

@@ -342,7 +342,7 @@ impl<'a> Cases<'a> {
             let valid_ops = self.valid_ops(&self.cases[case]);
             let examined = &mut self.cases[case];
             examined.case.learn(nth, run, valid_ops);
-            if let Some(cause) = examined.case.symptom.position_in(&run.causes) {
+            if let Some(cause) = examined.case.hit_in(run) {
                 let test = examined.case.experiments.test(nth).clone();
                 examined.sightings.insert(test, Sighting { run: run.id.clone(), cause });
             }

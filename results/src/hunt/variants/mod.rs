@@ -291,9 +291,9 @@ impl Hunt {
     /// The anomaly of a finding whose faults may have done no more than make a node late. If a mere delay is known to
     /// cause that anomaly, such a fault is no sign of another defect.
     fn symptom_of_timing<'a>(&self, finding: &'a Finding) -> Option<&'a str> {
-        let may_be_stale = finding.hits.first().is_some_and(|&hit| self.cause(hit).may_be_stale);
+        let is_likely_stale = finding.hits.first().is_some_and(|&hit| self.cause(hit).is_likely_stale());
         let anomaly =
-            if may_be_stale && !finding.is_established { STALE_READ } else { &finding.signature.anomaly };
+            if is_likely_stale && !finding.is_established { STALE_READ } else { &finding.signature.anomaly };
         let is_late =
             |need: &Need| need.only_makes_late() && !(anomaly == LOST_WRITE && need.effects.may_lose_data());
         let needs = finding.needs(self);

@@ -19,10 +19,18 @@ const ELSEWHERE: u64 = 20;
 const CONTROL_SHARE: f64 = 0.5;
 
 impl Case {
+    /// The index of the violation for which a trial counts as a hit. A loss that may be a stale read is confirmed only
+    /// by a trial that has got to its final reads.
+    pub(in crate::hunt::reduce) fn hit_in(&self, run: &HuntRun) -> Option<usize> {
+        let at = self.symptom.position_in(&run.causes)?;
+        let is_unconfirmed = self.may_be_stale && run.causes[at].may_be_stale;
+        (!is_unconfirmed).then_some(at)
+    }
+
     /// Counts an overdue trial as a hit, if it would have the violation. [`learn`](Self::learn) has the last word.
     pub(in crate::hunt::reduce) fn learn_early(&mut self, trial: usize, run: &HuntRun, valid_ops: u64) {
         if !self.early.contains_key(&trial)
-            && let Some(at) = self.symptom.position_in(&run.causes)
+            && let Some(at) = self.hit_in(run)
         {
             let mut checkpoint = self.experiments.checkpoint(trial);
             self.learn(trial, run, valid_ops);
@@ -75,7 +83,7 @@ impl Case {
     ) -> Option<usize> {
         if let Some((early, checkpoint)) = self.early.remove(&trial) {
             let test = self.experiments.test(trial);
-            match self.symptom.position_in(&run.causes) {
+            match self.hit_in(run) {
                 Some(at) if self.suspicion(test, &run.causes[at]) >= early => {
                     return (*test == self.experiments.best).then_some(at);
                 }
@@ -91,8 +99,9 @@ impl Case {
             // It keeps its short form if it becomes the smallest test.
             self.forms.insert(control.clone(), self.candidate(&control));
         }
+        let hit = self.hit_in(run);
         let experiments = &mut self.experiments;
-        if let Some(at) = self.symptom.position_in(&run.causes) {
+        if let Some(at) = hit {
             let mut test = experiments.test(trial).clone();
             if self.names_all_faults {
                 test = reached(&self.faults, &test, &run.causes[at], |need| experiments.need_in(&test, need));
@@ -133,6 +142,7 @@ impl Case {
             // It was too short for a control.
             _ if is_burst && !experiments.suspects_race => false,
             Outcome::Invalid if is_burst => false,
+            Outcome::Invalid if self.may_be_stale && run.causes.iter().any(|it| it.may_be_stale) => false,
             Outcome::Valid => true,
             // Another violation may have ended the trial early. The next ones go on after it.
             Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),

@@ -43,6 +43,8 @@ pub(super) struct Case {
     kill: Option<&'static str>,
     /// How long the run with the violation was active, including its recovery.
     active: Duration,
+    /// Whether the violation is a loss that no final read has confirmed.
+    may_be_stale: bool,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
     /// The tests that have a special form until a trial of theirs is clean: the short form of a test with one suspect,
@@ -143,6 +145,7 @@ impl Case {
             faults,
             kill,
             active,
+            may_be_stale: cause.may_be_stale,
             keeps_going_from,
             forms: BTreeMap::new(),
             bursts: Bursts::default(),

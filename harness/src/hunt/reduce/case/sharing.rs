@@ -73,7 +73,7 @@ impl Case {
         let kept = self.parts_of(variation)?;
         if self.candidate(&kept) != variation.test {
             let is_news = kept != self.experiments.best || self.experiments.rate().0 == 0;
-            match self.symptom.position_in(&run.causes) {
+            match self.hit_in(run) {
                 Some(_) if is_news => _ = self.forms.insert(kept.clone(), variation.test.clone()),
                 None if variation.is_control && run.duration_s >= self.active.as_secs_f64() => {}
                 _ => return None,

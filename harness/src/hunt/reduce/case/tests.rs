@@ -127,6 +127,33 @@ fn opened(schedule: &str, cause: &Cause) -> (Case, impl Fn(&mut Case) -> Option<
     })
 }
 
+/// Regression: a restarted node's stale reads were established as writes that a kill had lost.
+#[test]
+fn only_trials_with_final_reads_establish_a_loss_that_may_be_a_stale_read() {
+    let after_kill = |anomaly: &str, may_be_stale| Cause {
+        signature: Signature { anomaly: anomaly.into(), ..Signature::default() },
+        kind: anomaly.into(),
+        earlier: vec![Need::named("kill")],
+        losses: vec!["kill".into()],
+        may_be_stale,
+        ..Cause::default()
+    };
+    let unconfirmed = after_kill("lost-write", true);
+    let is_established = |shown: Cause| {
+        let (mut case, begin) = opened("step = [{ fault = 'kill', for = '1s' }]", &unconfirmed);
+        for _ in 0..40 {
+            let Some(Begun { nth, test, .. }) = begin(&mut case) else { break };
+            assert!(test.spec.keep_going);
+            let causes = Vec::from_iter((!test.entries().is_empty()).then_some(&shown));
+            case.learn(nth, &showing(&causes), 0);
+        }
+        case.experiments.is_established()
+    };
+    assert!(is_established(after_kill("lost-write", false)));
+    assert!(!is_established(after_kill("stale-read", false)));
+    assert!(!is_established(unconfirmed.clone()), "the trials were interrupted");
+}
+
 fn broken(rule: &str, earlier: &[&str]) -> Cause {
     let earlier = earlier.iter().map(|class| Need::named(class)).collect();
     let signature = Signature { anomaly: format!("broken-rule:{rule}"), ..Signature::default() };
