@@ -92,6 +92,8 @@ impl Traced {
         let (mut suspects, mut outages, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
         let spans = faults_from_intent(journal, history.end_ns());
         let healed_ns = spans.iter().map(|fault| (fault.id, fault.end_ns)).collect();
+        let injected = squall_history::faults(journal, history.end_ns());
+        let injected_ns = injected.iter().map(|fault| (fault.id, fault.start_ns)).collect();
         let effects = JournalEffects::new(journal);
         let is_outage = |span: &&Fault| {
             !span.failed && !effects.only_delays(span) && faults.iter().all(|it| it.id != span.id)
@@ -107,7 +109,9 @@ impl Traced {
                 first.iter().flat_map(|&it| relation.suspects(it, &faults, &healed_ns, broken_ns, most));
             let at_calls = Vec::from_iter(at_calls);
             if at_calls.is_empty() {
-                let outage = first.iter().find_map(|&it| relation.outage_near(it, &all_outages, broken_ns));
+                let outage = first
+                    .iter()
+                    .find_map(|&it| relation.outage_near(it, &all_outages, &injected_ns, broken_ns));
                 outages.extend(outage.map(|fault| SuspectOutage { broken_ns, fault: fault.id }));
             }
             suspects.extend(at_calls);

@@ -48,9 +48,11 @@ impl Relation<'_> {
         let unreached =
             if self.actions[action].is_ok { self.unreached(action, &trace) } else { BTreeSet::new() };
         let suspect = |(fault, rank): (&CallFault, u32)| {
-            let back_ns = healed_ns.get(&fault.id).copied().filter(|_| !breaks_call(fault));
+            // A node that is down or paused affects the actions that need it meanwhile, and those that it meets next.
+            let back_ns = healed_ns.get(&fault.id).filter(|_| !breaks_call(fault));
+            let until_ns = back_ns.map_or(fault.time_ns, |ns| ns + NEAR_NS as u64);
             let is_near =
-                |(call, _): &(&Exchange, _)| self.is_near(call, &fault.nodes, fault.time_ns, back_ns);
+                |(call, _): &(&Exchange, _)| self.is_near(call, &fault.nodes, fault.time_ns, until_ns);
             let suspicion = match trace.iter().find(|(call, _)| call.arm == Some(fault.arm)) {
                 Some((_, basis)) if *basis > Basis::Overlap => Suspicion::InTrace,
                 Some(_) => Suspicion::Near,
@@ -75,27 +77,27 @@ impl Relation<'_> {
         earlier.into_iter().zip(0..).filter_map(suspect).collect()
     }
 
-    /// The first of these faults before `broken_ns` that began near the trace of an action. Its length does not count,
-    /// since a long fault would be near every action.
+    /// The first of these faults before `broken_ns` that began near the trace of an action, at any time between its
+    /// intent and its injection. Its length does not count, since a long fault would be near every action.
     pub(super) fn outage_near<'f>(
         &self,
         action: usize,
         faults: &[&'f Fault],
+        injected_ns: &HashMap<u64, u64>,
         broken_ns: u64,
     ) -> Option<&'f Fault> {
         let trace = self.trace(action);
         let mut earlier = faults.iter().copied().filter(|fault| fault.start_ns <= broken_ns);
         earlier.find(|fault| {
-            trace.iter().any(|(call, _)| self.is_near(call, &fault.nodes, fault.start_ns, None))
+            let until_ns = injected_ns[&fault.id];
+            trace.iter().any(|(call, _)| self.is_near(call, &fault.nodes, fault.start_ns, until_ns))
         })
     }
 
-    /// Whether a fault hit one of the nodes of a call during it, or soon after. A node that is down or paused until
-    /// `back_ns` also affects the calls that need it meanwhile, and those that it meets next.
-    fn is_near(&self, call: &Exchange, nodes: &[String], time_ns: u64, back_ns: Option<u64>) -> bool {
-        let end_ns = back_ns.map_or(time_ns as i64, |ns| ns as i64 + NEAR_NS);
-        call.start_ns <= end_ns
-            && (time_ns as i64) < call.end_ns.unwrap_or(call.start_ns) + NEAR_NS
+    /// Whether a fault that acted between these times hit one of the nodes of a call during it, or soon after.
+    fn is_near(&self, call: &Exchange, nodes: &[String], from_ns: u64, until_ns: u64) -> bool {
+        call.start_ns <= until_ns as i64
+            && (from_ns as i64) < call.end_ns.unwrap_or(call.start_ns) + NEAR_NS
             && self.nodes(call).iter().any(|node| nodes.contains(node))
     }
 

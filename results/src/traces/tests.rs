@@ -110,7 +110,7 @@ fn the_fault_in_the_trace_is_blamed_among_many() {
 fn the_outage_of_a_node_that_was_at_work_on_the_failing_action_is_blamed_and_not_the_last() {
     let blamed = |outages: &[(&str, &str, u64)], faults| {
         let entries = outages.iter().zip(10..).flat_map(|(&(kind, node, ms), id)| {
-            [(Phase::Intent, ms), (Phase::Injected, ms), (Phase::Healed, ms + 10)].map(|(phase, ms)| {
+            [(Phase::Intent, ms), (Phase::Injected, ms + 30), (Phase::Healed, ms + 40)].map(|(phase, ms)| {
                 FaultEvent {
                     id,
                     phase,
@@ -126,6 +126,8 @@ fn the_outage_of_a_node_that_was_at_work_on_the_failing_action_is_blamed_and_not
         [blamed, culprit.unwrap().traced_nodes].concat().join(" ")
     };
     let (idle, last) = (("pause", "mail-2", 220), ("pause", "db-2", 1500));
+    assert_eq!(blamed(&[("kill", "db-2", 190), last], &[]), "kill db-2", "it acted after its intent");
+    assert_eq!(blamed(&[("kill", "db-2", 150), last], &[]), "pause");
     assert_eq!(blamed(&[idle, ("kill", "db-2", 250), last], &[]), "kill db-2");
     assert_eq!(blamed(&[idle, ("kill", "db-2", 900), last], &[]), "pause");
     assert_eq!(blamed(&[("kill", "db-2", 250), last], &[(2, 6)]), "pause", "a call is suspect");
