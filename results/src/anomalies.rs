@@ -7,7 +7,6 @@ use squall_history::{Anomaly, DeadLoop, Evaluation, FinalRecovery, History, Rule
 
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const STALE_READ: &str = "stale-read";
-pub(crate) const DIRTY_READ: &str = "dirty-read";
 pub(crate) const NONLINEARIZABLE: &str = "nonlinearizable";
 pub(crate) const DIVERGENCE: &str = "divergence";
 pub(crate) const CRASH: &str = "crash";

@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::{Judge, run};
-use crate::{Budget, Checker, History, Op, Valid, Verdict, models, sentence};
+use crate::{Anomaly, Budget, Checker, History, Op, Valid, Verdict, models, sentence};
 
 /// The `f` of the event which records that the final reads were repeated until the deadline.
 const NAME: &str = "deadline";
@@ -26,6 +26,13 @@ impl Judge {
     pub fn misses_data_in(&self, verdict: &Verdict) -> bool {
         let parts = self.checkers.iter().zip(&verdict.parts).filter(|(checker, _)| waits(checker.as_ref()));
         are_all_late(&Vec::from_iter(parts.map(|(_, part)| part.clone())))
+    }
+
+    /// Whether the checkers that judge a run while it goes on find a [loss](Anomaly::is_loss) in this part of one.
+    pub fn finds_loss(&self, prefix: &History, budget: &Budget) -> bool {
+        let live = self.checkers.iter().filter(|checker| checker.judges_live_prefixes());
+        let mut parts = live.flat_map(|checker| run(std::slice::from_ref(checker), prefix, budget));
+        parts.any(|part| part.anomalies.iter().any(Anomaly::is_loss))
     }
 
     /// The event which records that data was still missing at the deadline.

@@ -1,5 +1,7 @@
 //! The reasons for which a run ends before its time limit.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
@@ -7,8 +9,9 @@ use tokio::task::JoinSet;
 pub(crate) struct Ending {
     /// Turns true at a signal or a failure.
     pub(crate) stop: watch::Receiver<bool>,
-    /// Turns true with `stop`, or at the first violation.
+    /// Turns true with `stop`, or at the first violation, until the run is [resumed](Ending::resume).
     pub(crate) now: watch::Sender<bool>,
+    is_resumed: AtomicBool,
     failure: oneshot::Receiver<anyhow::Error>,
     /// The task that waits for the signal and the failure. Dropping this ends the task.
     _waiting: JoinSet<()>,
@@ -30,7 +33,7 @@ impl Ending {
             stopped.send_replace(true);
             end.send_replace(true);
         });
-        Ending { stop, now, failure: reason, _waiting: waiting }
+        Ending { stop, now, is_resumed: AtomicBool::new(false), failure: reason, _waiting: waiting }
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -39,6 +42,17 @@ impl Ending {
 
     pub(crate) fn is_violated(&self) -> bool {
         !self.is_stopped() && *self.now.borrow()
+    }
+
+    /// Lets the last phases of a run go on after a violation has ended its main phase. A signal still ends them.
+    pub(crate) fn resume(&self) {
+        self.is_resumed.store(true, Ordering::Relaxed);
+        self.now.send_modify(|now| *now = self.is_stopped());
+    }
+
+    /// Whether no phase was cut short.
+    pub(crate) fn is_whole(&self) -> bool {
+        !self.is_stopped() && !self.is_violated() && !self.is_resumed.load(Ordering::Relaxed)
     }
 
     /// The failure that stopped the run, if one did. Call it before the cluster is closed.

@@ -213,7 +213,7 @@ impl<'a> Driver<'a> {
         self.monitors.report_interference(run, self.record).await;
         self.monitors.finish(run, self.record).await?;
         self.record.remarks.extend(run.ledger.finish());
-        let is_whole = !self.ending.is_stopped() && !self.ending.is_violated();
+        let is_whole = self.ending.is_whole();
         if let Some(event) = self.owed.gather(run, &self.nemesis, &exits, self.record, is_whole).await? {
             events.send(event)?;
         }

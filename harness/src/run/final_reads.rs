@@ -8,7 +8,7 @@ use anyhow::Result;
 use squall_checkers::history::Subject;
 use squall_checkers::history::text::count;
 use squall_checkers::parallel::Locked as _;
-use squall_checkers::{Budget, Judge, Type, final_round_event, read_file};
+use squall_checkers::{Anomaly, Budget, History, Judge, Type, Verdict, final_round_event, read_file};
 use squall_workloads::Generator;
 use squall_workloads::generator::{Coverage, Gaps, GeneratorExt as _, clients, sleep};
 use squall_workloads::interpreter::Event;
@@ -78,8 +78,7 @@ pub(super) async fn perform(
         let may_help = !within.is_zero() && run.judge.needs_final_reads() && !is_over(driver);
         let Some(again) = next.filter(|_| may_help) else { break };
         next = again.next_round();
-        recorder.flush().await;
-        if !misses_data(driver).await {
+        if !misses_data(driver, recorder).await {
             break;
         } else if last_began >= within {
             driver.monitors.observe(Judge::deadline_event(within.as_secs_f64(), rounds));
@@ -176,16 +175,33 @@ impl Rounds {
     }
 }
 
-/// Whether the history on disk has violations that further reads could refute. A history that cannot be read back
-/// has none: that failure is reported when the run is judged.
-async fn misses_data(driver: &mut Driver<'_>) -> bool {
+/// Whether the history so far has violations that further reads could refute.
+async fn misses_data(driver: &mut Driver<'_>, recorder: &Flusher) -> bool {
+    ask_history(driver, recorder, Judge::misses_data, Judge::misses_data_in).await
+}
+
+/// Whether the history so far has a [loss](Anomaly::is_loss).
+pub(super) async fn seems_lost(driver: &mut Driver<'_>, recorder: &Flusher) -> bool {
+    let in_verdict = |_: &Judge, verdict: &Verdict| verdict.anomalies.iter().any(Anomaly::is_loss);
+    ask_history(driver, recorder, Judge::finds_loss, in_verdict).await
+}
+
+/// Puts a question to the history on disk, or to its verdict if it is too long to be loaded. The answer is no if it
+/// cannot be read back: that failure is reported when the run is judged.
+async fn ask_history(
+    driver: &mut Driver<'_>,
+    recorder: &Flusher,
+    of_history: fn(&Judge, &History, &Budget) -> bool,
+    of_verdict: fn(&Judge, &Verdict) -> bool,
+) -> bool {
+    recorder.flush().await;
     let (judge, folder, config) =
         (driver.run.judge.clone(), driver.run.folder.clone(), driver.run.config.clone());
     let judged = tokio::task::spawn_blocking(move || {
         let budget = Budget::default().time(JUDGE_MAX);
         anyhow::Ok(match long_run::judge(&judge, &folder, &config, false, &budget)? {
-            Some((verdict, _)) => judge.misses_data_in(&verdict),
-            None => judge.misses_data(&read_file(folder.history_path())?.history, &budget),
+            Some((verdict, _)) => of_verdict(&judge, &verdict),
+            None => of_history(&judge, &read_file(folder.history_path())?.history, &budget),
         })
     });
     matches!(judged.await, Ok(Ok(true)))

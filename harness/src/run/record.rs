@@ -62,6 +62,12 @@ pub(super) async fn record(
             open.unhealed = Some(recover::leave_faults(&mut driver).await);
             return driver.finish().await;
         }
+        let driven = match driven {
+            Ok(()) if generators.final_reads.is_some() => {
+                recover::resume_at_loss(&mut driver, &flusher).await
+            }
+            driven => driven,
+        };
         let unhealed = recover::heal(&mut driver, driven.is_ok()).await;
         driven?;
         let recovered = recover::recover(&mut driver, &unhealed, generators.final_reads, &flusher).await;

@@ -4,8 +4,8 @@
 //!   power failure also counts as a kill.
 //! - A run joins a guessed finding with the same anomaly if all of the finding's faults were active at the anomaly or
 //!   up to 2 s before. Only writes lost after a power failure or file damage stay separate.
-//! - A run that ends at a missing element cannot tell a lost write from a stale read, so its trials go on to the
-//!   final reads. Unless a fault may have lost data, it joins a new finding of stale reads.
+//! - A run that is cut off before its final reads cannot tell a lost write from a stale read. Unless a fault may have
+//!   lost data, it joins a new finding of stale reads.
 //! - A finding of writes lost in a kill, a power failure or file damage includes the other anomalies that the loss
 //!   explains.
 

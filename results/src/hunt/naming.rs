@@ -6,7 +6,7 @@ use squall_history::{Anomaly, Crash, FinalRecovery, Kind};
 use super::signature::without_numbers;
 use super::{Cause, Finding, Hunt, Signature};
 use crate::RunData;
-use crate::anomalies::{DIRTY_READ, LOST_WRITE, NONLINEARIZABLE, NOT_RECOVERED, STALE_READ};
+use crate::anomalies::{LOST_WRITE, NONLINEARIZABLE, NOT_RECOVERED, STALE_READ};
 
 /// The greatest length of the line in a signature. It is cut after its numbers are replaced, since their widths vary.
 const SIGNATURE_CHARS: usize = 240;
@@ -29,7 +29,7 @@ impl Cause {
                 self.set_line(&told.line, &told.node, data);
                 self.has_ended = told.has_ended;
             }
-        } else if anomaly.kind == LOST_WRITE || anomaly.kind == DIRTY_READ {
+        } else if anomaly.is_loss() {
             self.may_be_stale = data.history.is_cut_off();
         } else if self.signature.anomaly == STALE_READ {
             let events = anomaly.witness.iter().filter(|&&event| event < data.history.len());

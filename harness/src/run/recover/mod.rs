@@ -15,7 +15,7 @@ use squall_nemeses::{Chaos, forgotten};
 use squall_results::CallFault;
 use squall_targets::user_test::program::ACTIONS;
 use squall_workloads::Generator;
-use squall_workloads::generator::{nemesis, once};
+use squall_workloads::generator::{nemesis, nothing, once};
 use squall_workloads::interpreter::Event;
 use tokio::sync::watch;
 
@@ -48,6 +48,18 @@ pub(super) async fn leave_faults(driver: &mut Driver<'_>) -> (Chaos, RecoveryWai
     driver.sink.event(Event::Phase("violation found"));
     read_journal(driver).await;
     (driver.nemesis.chaos.clone(), driver.nemesis.recovery_wait.clone())
+}
+
+/// Goes on with a run that a violation has ended, if data seems to be lost: the reads that missed it may only have been
+/// stale, and the final reads tell.
+pub(super) async fn resume_at_loss(driver: &mut Driver<'_>, recorder: &Flusher) -> Result<()> {
+    if !driver.ending.is_violated() || !final_reads::seems_lost(driver, recorder).await {
+        return Ok(());
+    }
+    driver.sink.event(Event::Phase("violation found, going on to the final reads"));
+    driver.ending.resume();
+    // The operations that were left open must end first, since one of them may still inject a fault.
+    driver.interpreter.run(&mut nothing(), driver.sink).await
 }
 
 /// Heals all faults, however the main phase ended; healing a fault a second time does nothing. Returns the faults that

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
+use squall_testkit::has;
 
 use super::files::fits;
 use crate::squall::{Folder, SQUALL, Said, ended, said, until};
@@ -98,6 +99,26 @@ fn trials_find_the_one_fault_that_is_needed_also_after_a_kill_of_the_hunt() {
         &[serde_json::from_slice(&fs::read(page.with_file_name("hunt.json")).unwrap()).unwrap()],
     );
     assert!(!page.with_file_name("under-way").exists());
+}
+
+#[test]
+fn a_correct_system_that_settles_slowly_after_a_restart_is_suspected_but_has_no_finding() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let folder = Folder::new();
+    folder.write("queue.toml", include_str!("slow_queue/queue.toml"));
+    folder.write("server.py", include_str!("slow_queue/server.py"));
+    folder.write("test.py", include_str!("slow_queue/test.py"));
+    let args = "hunt -t queue.toml -n kill --rate 20 --time-limit 3s --interval 1s -j 2 --for 10m --json";
+    let was_suspected = |runs: &[Value]| {
+        let has_waited = |run: &Value| run["trial"] != true && run["duration_s"].as_f64() > Some(20.0);
+        runs.iter().any(|run| run["trial"] == true) && runs.iter().any(has_waited)
+    };
+    let hunt = hunt_until(&folder, args, "runs", Signal::SIGTERM, was_suspected).json();
+    let runs = runs(&folder, "runs");
+    assert!(was_suspected(&runs) && runs.iter().all(|run| run["outcome"] != "invalid"), "{runs:#?}");
+    assert_eq!(hunt["findings"], Value::Array(Vec::new()), "{hunt:#}");
 }
 
 #[test]

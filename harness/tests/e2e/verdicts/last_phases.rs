@@ -1,4 +1,4 @@
-//! The recovery and the final reads with a client that loses a cold key, starts slowly, or starts no more.
+//! The recovery and the final reads with a client that loses or hides data, starts slowly, or starts no more.
 
 use squall_testkit::has;
 
@@ -65,5 +65,38 @@ fn the_start_of_a_client_is_not_blamed_on_the_server() {
         folder.squall(&format!("{test} -o flaw=slow")).code(0);
         let said = folder.squall_once(&format!("{test} -o flaw=broken --eventually-within 0s")).code(2);
         said.says("the licence has expired");
+    }
+}
+
+/// A client that is its own set. Its argument says whether it loses its third element, or only hides it for a while.
+const SET_CLIENT: &str = r#"
+import json, os, pathlib, sys
+flaw, file = sys.argv[1], pathlib.Path(os.environ["SQUALL_RUN"].replace("/", "-"))
+elements = json.loads(file.read_text()) if file.exists() else []
+hides = flaw == "loses" or not elements
+for line in sys.stdin:
+    op = json.loads(line)
+    if op["f"] == "add":
+        elements.append(op["value"])
+        file.write_text(json.dumps(elements))
+    value = op["value"] if op["f"] == "add" else elements[:2] + elements[3 if hides else 2:]
+    print(json.dumps({"id": op["id"], "type": "ok", "value": value}), flush=True)
+"#;
+
+/// Regression: a run ended at the first read that lacked an element, and called the element lost.
+#[test]
+fn a_run_that_ends_at_a_missing_element_tells_a_lost_one_from_a_late_one() {
+    if !has(&["python3"]) {
+        return;
+    }
+    for (flaw, anomaly) in [("loses", "lost-write"), ("hides", "stale-read")] {
+        let folder = folder();
+        folder.write("client.py", SET_CLIENT);
+        folder.write("db.toml", TARGET.replace("txn-register", "set"));
+        let test = format!("test -t db.toml -w set-reads -c 1 --rate 50 --time-limit 30m -o flaw={flaw}");
+        let said = folder.squall_once(&test).code(1);
+        assert_eq!(said.line("next"), format!("squall explain {anomaly}"), "{said:#?}");
+        assert!(!folder.run().history().is_cut_off());
+        folder.squall("check latest").code(1).says(anomaly);
     }
 }

@@ -22,9 +22,7 @@ impl Case {
     /// The index of the violation for which a trial counts as a hit. A loss that may be a stale read is confirmed only
     /// by a trial that has got to its final reads.
     pub(in crate::hunt::reduce) fn hit_in(&self, run: &HuntRun) -> Option<usize> {
-        let at = self.symptom.position_in(&run.causes)?;
-        let is_unconfirmed = self.may_be_stale && run.causes[at].may_be_stale;
-        (!is_unconfirmed).then_some(at)
+        self.symptom.position_in(&run.causes).filter(|&at| !run.causes[at].may_be_stale)
     }
 
     /// Counts an overdue trial as a hit, if it would have the violation. [`learn`](Self::learn) has the last word.
@@ -142,10 +140,12 @@ impl Case {
             // It was too short for a control.
             _ if is_burst && !experiments.suspects_race => false,
             Outcome::Invalid if is_burst => false,
-            Outcome::Invalid if self.may_be_stale && run.causes.iter().any(|it| it.may_be_stale) => false,
             Outcome::Valid => true,
             // Another violation may have ended the trial early. The next ones go on after it.
-            Outcome::Invalid => trial >= *self.keeps_going_from.get_or_insert(experiments.begun()),
+            Outcome::Invalid => {
+                let has_kept_going = trial >= *self.keeps_going_from.get_or_insert(experiments.begun());
+                has_kept_going && !run.causes.iter().any(|cause| cause.may_be_stale)
+            }
             // Without one fault, the event for which another waits may never come.
             Outcome::Unknown => {
                 let doubts_recovery = run.doubts.iter().any(|doubt| doubt.name.subject == Subject::Recovery);

@@ -43,8 +43,6 @@ pub(super) struct Case {
     kill: Option<&'static str>,
     /// How long the run with the violation was active, including its recovery.
     active: Duration,
-    /// Whether the violation is a loss that no final read has confirmed.
-    may_be_stale: bool,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
     /// The tests that have a special form until a trial of theirs is clean: the short form of a test with one suspect,
@@ -134,8 +132,7 @@ impl Case {
                 }
             }
         }
-        // Only the final reads tell a lost write from a stale read.
-        let keeps_going_from = (test.spec.keep_going || cause.may_be_stale).then_some(0);
+        let keeps_going_from = test.spec.keep_going.then_some(0);
         let active = Duration::try_from_secs_f64(cause.active_s).unwrap_or_default();
         let mut case = Case {
             symptom,
@@ -145,7 +142,6 @@ impl Case {
             faults,
             kill,
             active,
-            may_be_stale: cause.may_be_stale,
             keeps_going_from,
             forms: BTreeMap::new(),
             bursts: Bursts::default(),

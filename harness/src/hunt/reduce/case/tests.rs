@@ -143,7 +143,6 @@ fn only_trials_with_final_reads_establish_a_loss_that_may_be_a_stale_read() {
         let (mut case, begin) = opened("step = [{ fault = 'kill', for = '1s' }]", &unconfirmed);
         for _ in 0..40 {
             let Some(Begun { nth, test, .. }) = begin(&mut case) else { break };
-            assert!(test.spec.keep_going);
             let causes = Vec::from_iter((!test.entries().is_empty()).then_some(&shown));
             case.learn(nth, &showing(&causes), 0);
         }
