@@ -114,7 +114,7 @@ impl Table {
             tally.seen().map(|it| it.symptom(hunt) + if it.reason.is_some() { " (known)" } else { "" });
         for line in findings.chain(hunt.header.avoided.keys().map(|what| format!("avoiding {what}"))) {
             if self.told.insert(line.clone()) {
-                eprintln!("{:>5}  run {runs}: {}", seconds(elapsed), printable(&line));
+                eprintln!("{:>5}  {}", seconds(elapsed), printable(&line));
             }
         }
     }

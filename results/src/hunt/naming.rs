@@ -6,7 +6,7 @@ use squall_history::{Anomaly, Crash, FinalRecovery, Kind};
 use super::signature::without_numbers;
 use super::{Cause, Finding, Hunt, Signature};
 use crate::RunData;
-use crate::anomalies::{LOST_WRITE, NONLINEARIZABLE, NOT_RECOVERED, STALE_READ};
+use crate::anomalies::{NONLINEARIZABLE, NOT_RECOVERED, STALE_READ};
 
 /// The greatest length of the line in a signature. It is cut after its numbers are replaced, since their widths vary.
 const SIGNATURE_CHARS: usize = 240;

@@ -245,9 +245,12 @@ impl Strategy for SingleCalls {
         let sweep = self.sweep(space);
         let (all, mut table) =
             (sweep.all(), Timetable::new(&sweep, self.rate(space), 2_f64.powi(self.slowdowns)));
-        let untried =
-            all.iter().filter(|fault| space.coverage.get(Coverage::CALLS, &fault.item()).tried == 0);
-        let untried = untried.filter(|fault| table.add(fault, 0, false, f64::MAX)).count();
+        let reach = |fault: &Fault<'_>| space.coverage.get(Coverage::CALLS, &fault.item());
+        for untried in all.iter().filter(|fault| reach(fault).tried == 0) {
+            table.add(untried, 0, false, f64::MAX);
+        }
+        // The summary of the hunt counts the same faults: those that took effect.
+        let reached = all.iter().filter(|fault| reach(fault).reached > 0).count();
         let room = self.room(space);
         let runs =
             (table.length() / room.as_secs_f64() / (self.planned.len() + 1).max(2) as f64).ceil() as u32;
@@ -258,6 +261,6 @@ impl Strategy for SingleCalls {
         } else {
             format!(", about {} s for the rest", left.as_secs())
         };
-        (!all.is_empty()).then(|| format!("{} of {} faults{left}", all.len() - untried, all.len()))
+        (!all.is_empty()).then(|| format!("{reached} of {} faults{left}", all.len()))
     }
 }
