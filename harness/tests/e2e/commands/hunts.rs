@@ -111,13 +111,17 @@ fn a_correct_system_that_settles_slowly_after_a_restart_is_suspected_but_has_no_
     folder.write("server.py", include_str!("slow_queue/server.py"));
     folder.write("test.py", include_str!("slow_queue/test.py"));
     let args = "hunt -t queue.toml -n kill --rate 20 --time-limit 3s --interval 1s -j 2 --for 10m --json";
-    let was_suspected = |runs: &[Value]| {
-        let has_waited = |run: &Value| run["trial"] != true && run["duration_s"].as_f64() > Some(20.0);
-        runs.iter().any(|run| run["trial"] == true) && runs.iter().any(has_waited)
-    };
-    let hunt = hunt_until(&folder, args, "runs", Signal::SIGTERM, was_suspected).json();
+    let mut command = folder.command(SQUALL);
+    command.env("SQUALL_DEBUG_LOG", "debug.log").args(args.split(' ')).args(["--results", "runs"]);
+    let hunt = command.spawn().unwrap();
+    until("the verdict of a suspected run", || {
+        let log = fs::read_to_string(folder.path().join("debug.log")).ok()?;
+        (log.contains("a suspicion is cleared") && !runs(&folder, "runs").is_empty()).then_some(())
+    });
+    kill(Pid::from_raw(hunt.id().cast_signed()), Signal::SIGTERM).unwrap();
+    let hunt = said(hunt).json();
     let runs = runs(&folder, "runs");
-    assert!(was_suspected(&runs) && runs.iter().all(|run| run["outcome"] != "invalid"), "{runs:#?}");
+    assert!(runs.iter().all(|run| run["outcome"] != "invalid"), "{runs:#?}");
     assert_eq!(hunt["findings"], Value::Array(Vec::new()), "{hunt:#}");
 }
 
