@@ -6,7 +6,7 @@ import os
 import sqlite3
 import sys
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 TAKES = float(sys.argv[1]) * (20 if os.path.exists("jobs.db") else 1)
 STARTED = time.monotonic()
@@ -20,6 +20,8 @@ def sql(statement, *values):
 
 
 class Handler(BaseHTTPRequestHandler):
+    timeout = 1
+
     def do_POST(self):
         job = int(self.path[1:])
         accepted_at[job] = time.monotonic()
@@ -41,4 +43,6 @@ class Handler(BaseHTTPRequestHandler):
 
 
 sql("CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY)")
-ThreadingHTTPServer(("", 8080), Handler).serve_forever()
+# Without threads: Python waits for ever for one that runs out of memory while it starts.
+HTTPServer.request_queue_size = 128
+HTTPServer(("", 8080), Handler).serve_forever()
