@@ -12,6 +12,11 @@ pub(crate) const DIVERGENCE: &str = "divergence";
 pub(crate) const CRASH: &str = "crash";
 pub(crate) const NOT_RECOVERED: &str = FinalRecovery::ANOMALY;
 
+/// Whether an anomaly says that data is gone. Before the final reads, the reads that missed the data may only be stale.
+pub fn is_loss(anomaly: &Anomaly) -> bool {
+    matches!(anomaly.kind.as_str(), LOST_WRITE | "dirty-read")
+}
+
 /// The kind of mistake that a family shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Meaning {

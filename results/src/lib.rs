@@ -31,7 +31,7 @@ pub use store::{FindError, Store};
 // For squall's own crates.
 #[doc(hidden)]
 pub use {
-    anomalies::broken_evaluation,
+    anomalies::{broken_evaluation, is_loss},
     calls::{CallFault, CallStory, parts as call_parts},
     comparison::{Comparison, Row},
     coverage::{Coverage, Reach},

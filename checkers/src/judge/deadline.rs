@@ -28,11 +28,11 @@ impl Judge {
         are_all_late(&Vec::from_iter(parts.map(|(_, part)| part.clone())))
     }
 
-    /// Whether the checkers that judge a run while it goes on find a [loss](Anomaly::is_loss) in this part of one.
-    pub fn finds_loss(&self, prefix: &History, budget: &Budget) -> bool {
+    /// The anomalies in the beginning of a run, according to the checkers that judge a run while it goes on.
+    pub fn live_anomalies(&self, prefix: &History, budget: &Budget) -> Vec<Anomaly> {
         let live = self.checkers.iter().filter(|checker| checker.judges_live_prefixes());
-        let mut parts = live.flat_map(|checker| run(std::slice::from_ref(checker), prefix, budget));
-        parts.any(|part| part.anomalies.iter().any(Anomaly::is_loss))
+        let parts = live.flat_map(|checker| run(std::slice::from_ref(checker), prefix, budget));
+        parts.flat_map(|part| part.anomalies).collect()
     }
 
     /// The event which records that data was still missing at the deadline.

@@ -8,7 +8,8 @@ use anyhow::Result;
 use squall_checkers::history::Subject;
 use squall_checkers::history::text::count;
 use squall_checkers::parallel::Locked as _;
-use squall_checkers::{Anomaly, Budget, History, Judge, Type, Verdict, final_round_event, read_file};
+use squall_checkers::{Budget, History, Judge, Type, Verdict, final_round_event, read_file};
+use squall_results::is_loss;
 use squall_workloads::Generator;
 use squall_workloads::generator::{Coverage, Gaps, GeneratorExt as _, clients, sleep};
 use squall_workloads::interpreter::Event;
@@ -180,10 +181,13 @@ async fn misses_data(driver: &mut Driver<'_>, recorder: &Flusher) -> bool {
     ask_history(driver, recorder, Judge::misses_data, Judge::misses_data_in).await
 }
 
-/// Whether the history so far has a [loss](Anomaly::is_loss).
+/// Whether the history so far has a [loss](is_loss).
 pub(super) async fn seems_lost(driver: &mut Driver<'_>, recorder: &Flusher) -> bool {
-    let in_verdict = |_: &Judge, verdict: &Verdict| verdict.anomalies.iter().any(Anomaly::is_loss);
-    ask_history(driver, recorder, Judge::finds_loss, in_verdict).await
+    let in_verdict = |_: &Judge, verdict: &Verdict| verdict.all_anomalies().into_iter().any(is_loss);
+    let in_history = |judge: &Judge, history: &History, budget: &Budget| {
+        judge.live_anomalies(history, budget).iter().any(is_loss)
+    };
+    ask_history(driver, recorder, in_history, in_verdict).await
 }
 
 /// Puts a question to the history on disk, or to its verdict if it is too long to be loaded. The answer is no if it

@@ -6,7 +6,7 @@ use squall_history::{Anomaly, Crash, FinalRecovery, Kind};
 use super::signature::without_numbers;
 use super::{Cause, Finding, Hunt, Signature};
 use crate::RunData;
-use crate::anomalies::{NONLINEARIZABLE, NOT_RECOVERED, STALE_READ};
+use crate::anomalies::{NONLINEARIZABLE, NOT_RECOVERED, STALE_READ, is_loss};
 
 /// The greatest length of the line in a signature. It is cut after its numbers are replaced, since their widths vary.
 const SIGNATURE_CHARS: usize = 240;
@@ -29,7 +29,7 @@ impl Cause {
                 self.set_line(&told.line, &told.node, data);
                 self.has_ended = told.has_ended;
             }
-        } else if anomaly.is_loss() {
+        } else if is_loss(anomaly) {
             self.may_be_stale = data.history.is_cut_off();
         } else if self.signature.anomaly == STALE_READ {
             let events = anomaly.witness.iter().filter(|&&event| event < data.history.len());

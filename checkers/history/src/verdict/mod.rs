@@ -242,11 +242,6 @@ impl<Kind: Eq + Hash> Quota<Kind> {
 }
 
 impl Anomaly {
-    /// Whether it says that data is gone. Before the final reads, the reads that missed the data may only be stale.
-    pub fn is_loss(&self) -> bool {
-        matches!(self.kind.as_str(), "lost-write" | "dirty-read")
-    }
-
     /// Creates an anomaly with these events as its witness.
     pub fn new(
         kind: impl Into<String>,

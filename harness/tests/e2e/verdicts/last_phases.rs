@@ -85,7 +85,7 @@ for line in sys.stdin:
 
 /// Regression: a run ended at the first read that lacked an element, and called the element lost.
 #[test]
-fn a_run_that_ends_at_a_missing_element_tells_a_lost_one_from_a_late_one() {
+fn a_missing_element_is_reported_as_lost_only_if_the_final_reads_lack_it() {
     if !has(&["python3"]) {
         return;
     }
