@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::{Judge, run};
-use crate::{Anomaly, Budget, Checker, History, Op, Valid, Verdict, models, sentence};
+use crate::{Budget, Checker, History, Op, Valid, Verdict, models, sentence};
 
 /// The `f` of the event which records that the final reads were repeated until the deadline.
 const NAME: &str = "deadline";
@@ -26,13 +26,6 @@ impl Judge {
     pub fn misses_data_in(&self, verdict: &Verdict) -> bool {
         let parts = self.checkers.iter().zip(&verdict.parts).filter(|(checker, _)| waits(checker.as_ref()));
         are_all_late(&Vec::from_iter(parts.map(|(_, part)| part.clone())))
-    }
-
-    /// The anomalies in the beginning of a run, according to the checkers that judge a run while it goes on.
-    pub fn live_anomalies(&self, prefix: &History, budget: &Budget) -> Vec<Anomaly> {
-        let live = self.checkers.iter().filter(|checker| checker.judges_live_prefixes());
-        let parts = live.flat_map(|checker| run(std::slice::from_ref(checker), prefix, budget));
-        parts.flat_map(|part| part.anomalies).collect()
     }
 
     /// The event which records that data was still missing at the deadline.

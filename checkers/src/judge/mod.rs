@@ -31,8 +31,8 @@ use crate::final_phase::ROUND;
 use crate::history::{Doubt, Obligation, RuleTotals};
 use crate::registry::{self, Facts, ModelName};
 use crate::{
-    Budget, Checker, History, Op, Process, Recovered, Sentence, Type, UnhandledErrors, Valid, Verdict,
-    models, sentence,
+    Anomaly, Budget, Checker, History, Op, Process, Recovered, Sentence, Type, UnhandledErrors, Valid,
+    Verdict, models, sentence,
 };
 
 /// The time limit for finding out which other consistency models a run's history satisfies (its [`Profile`]).
@@ -227,18 +227,28 @@ impl Judge {
 
     /// Whether this prefix of a run's history proves that the complete history will be invalid.
     pub fn finds_violation(&self, prefix: &History, budget: &Budget) -> bool {
+        self.live_violations(prefix, budget).next().is_some()
+    }
+
+    /// The anomalies in the beginning of a run, according to the checkers that judge a run while it goes on.
+    pub fn live_anomalies(&self, prefix: &History, budget: &Budget) -> Vec<Anomaly> {
+        self.live_violations(prefix, budget).flat_map(|part| part.anomalies).collect()
+    }
+
+    /// The invalid verdicts on a prefix, computed on demand. A checker is skipped if a valid one implies it.
+    fn live_violations(&self, prefix: &History, budget: &Budget) -> impl Iterator<Item = Verdict> {
         let mut implied: Vec<&str> = Vec::new();
-        for checker in self.checkers.iter().filter(|checker| checker.judges_live_prefixes()) {
+        let live = self.checkers.iter().filter(|checker| checker.judges_live_prefixes());
+        live.filter_map(move |checker| {
             if implied.contains(&checker.name()) {
-                continue;
+                return None;
             }
-            match run(std::slice::from_ref(checker), prefix, budget)[0].valid {
-                Valid::False => return true,
-                Valid::True => implied.extend(checker.implies()),
-                Valid::Unknown => {}
+            let part = run(std::slice::from_ref(checker), prefix, budget).pop()?;
+            if part.valid == Valid::True {
+                implied.extend(checker.implies());
             }
-        }
-        false
+            (part.valid == Valid::False).then_some(part)
+        })
     }
 
     /// Whether every model that is checked needs the final reads, so that a longer run only delays the verdict.
