@@ -45,7 +45,7 @@ pub use {
     journal::Journal,
     kinds::call::{ANY_CALL, CallAct},
     kinds::maintenance::maintenance_errors,
-    nemesis::PARTIAL,
+    nemesis::{Overlap, PARTIAL},
     nodes::NodeChoice,
     recovery::{RECOVER, await_ready, ended, recovery},
     runner::chaos::{Attempts, Chaos},

@@ -10,7 +10,7 @@ use squall_history::text::count;
 use squall_targets::{BroughtUp, NodeHandle};
 use tokio::time::Instant;
 
-use crate::nemesis::{Scene, joined};
+use crate::nemesis::{GOES_ON, Scene, joined};
 use crate::recovery::await_ready;
 
 /// How long a node may take to answer after it was started. Other nemeses wait meanwhile.
@@ -22,8 +22,8 @@ pub(crate) fn hold_down(fault: &str, names: &[String], held: &mut BTreeSet<Strin
     held.extend(names.iter().cloned());
 }
 
-/// Releases a fault's hold on the `touched` nodes and clears the set. Restarts the target on each of them, unless
-/// another fault holds it down.
+/// Releases a fault's hold on the `touched` nodes where it ends, and removes them from the set. Restarts the target on
+/// each of them, unless a fault of another kind holds it down.
 pub(crate) async fn start_again(
     fault: &str,
     touched: &mut BTreeSet<String>,
@@ -32,8 +32,11 @@ pub(crate) async fn start_again(
     if touched.is_empty() {
         return Ok(Receipt::unconfirmed("no process had exited"));
     }
+    let nodes = handles(on.ending(&*touched).iter(), on)?;
+    if nodes.is_empty() {
+        return Ok(Receipt::confirmed(GOES_ON));
+    }
     let (mut started, mut receipts, mut failed) = (0, Vec::new(), None);
-    let nodes = handles(touched.iter(), on)?;
     nodes.iter().for_each(|node| node.let_run(fault));
     for (node, outcome) in nodes.iter().zip(bring_up_all(&nodes, on).await) {
         let evidence = match outcome {
@@ -58,7 +61,7 @@ pub(crate) async fn start_again(
     if let Some(error) = failed {
         return Err(error);
     }
-    touched.clear();
+    touched.retain(|node| on.stays_on(node));
     let receipt = joined(receipts);
     let evidence = match started {
         0 => receipt.evidence,

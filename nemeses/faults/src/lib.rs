@@ -27,8 +27,8 @@ mod throttle;
 
 pub(crate) use clock::MachineClock;
 pub use clock::{CALLS, CLOCK, Clock, Clocks, MACHINE_CLOCK, MachineClockArgs, Skew};
-pub use cut::LOST;
 pub use cut::{At, Cut, CutArgs, CutOptions, CutOptions as How, Flap};
+pub use cut::{DROPPED_BEFORE, LOST};
 pub use disk::ANNOUNCE_POWER_FAILURE;
 pub use disk::{DISK, Disk, DiskArgs, DiskProfile, FUSE};
 pub use dns::{DNS, DnsArgs};

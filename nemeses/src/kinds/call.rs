@@ -16,7 +16,7 @@ use squall_targets::agent::points::{Break, Pattern, PointsRequest};
 
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Plan, Scene};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene};
 use crate::runner::at_point::{Hit, at_held_call};
 use crate::variants::Variants;
 
@@ -258,8 +258,8 @@ impl Nemesis for Call {
         Variants::on(&[])
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     /// The injection has the act and the node that holds the call, as in `lose-reply@api-2`.

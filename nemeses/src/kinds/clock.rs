@@ -10,7 +10,7 @@ use squall_history::{Effects, Receipt};
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CLOCK, MACHINE_CLOCK, MachineClockArgs, Skew};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
 use crate::variants::{Aim, Variants};
@@ -88,6 +88,10 @@ impl Nemesis for Clock {
         Effects::SKEWS_CLOCKS
     }
 
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
     fn variants(&self) -> Variants {
         let first = ["hour-behind", "hour", "strobe", "slow"];
         Variants::new(PRESETS.starting_with(&first), &[Aim::Leader, Aim::Follower, Aim::Majority])
@@ -114,7 +118,7 @@ impl Nemesis for Clock {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         // Include nodes without a running process: processes that start there later are skewed too.
-        self.skewed.clone_from(&plan.nodes);
+        self.skewed.extend_from_slice(&plan.nodes);
         let skew = Skew::deserialize(&plan.args).context("the skew of a clock")?;
         let (kind, args) = match skew.machine {
             true => (MACHINE_CLOCK, serde_json::to_value(MachineClockArgs::from_here(Some(skew))?)?),
@@ -125,12 +129,13 @@ impl Nemesis for Clock {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let mut receipt = on.each(&self.skewed, |node| node.heal(CLOCK)).await?;
+        let ending = on.ending(&self.skewed);
+        let mut receipt = on.each(&ending, |node| node.heal(CLOCK)).await?;
         if self.machines {
-            let machines = on.each(&self.skewed, |node| node.heal(MACHINE_CLOCK)).await?;
+            let machines = on.each(&ending, |node| node.heal(MACHINE_CLOCK)).await?;
             receipt = if receipt.confirmed { receipt } else { machines };
         }
-        self.skewed.clear();
+        self.skewed.retain(|node| on.stays_on(node));
         Ok(receipt)
     }
 }

@@ -12,7 +12,7 @@ use squall_history::{Effects, Receipt};
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{self, DiskArgs, DiskProfile};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene, on_any};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, on_any};
 use crate::nodes::CHOICES;
 use crate::presets::Presets;
 use crate::start::{start_ended, with_started};
@@ -109,6 +109,10 @@ impl Nemesis for Disk {
         Effects::FAILS_DISK | Effects::MAY_EXIT
     }
 
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
     fn only_delays(&self, settings: &str) -> bool {
         PRESETS.parse(settings).is_ok_and(is_delay)
     }
@@ -148,7 +152,7 @@ impl Nemesis for Disk {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let Planned { profile, seed } = Planned::deserialize(&plan.args)?;
-        self.faulty.clone_from(&plan.nodes);
+        self.faulty.extend_from_slice(&plan.nodes);
         let names = on.names();
         let receipts = on.receipts(&plan.nodes, |node| {
             let seed = seed_of(node.name(), &names, seed);
@@ -158,9 +162,10 @@ impl Nemesis for Disk {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let receipt = on_any(on.receipts(&self.faulty, |node| node.heal(faults::DISK)).await?);
-        let started = start_ended(&self.faulty, on).await?;
-        self.faulty.clear();
+        let ending = on.ending(&self.faulty);
+        let receipt = on_any(on.receipts(&ending, |node| node.heal(faults::DISK)).await?);
+        let started = start_ended(&ending, on).await?;
+        self.faulty.retain(|node| on.stays_on(node));
         Ok(with_started(receipt, &started))
     }
 }

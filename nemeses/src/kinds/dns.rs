@@ -11,7 +11,7 @@ use squall_targets::Unavailable;
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::faults::{DNS, DnsArgs};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene, on_any};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, on_any};
 use crate::nodes::NodeChoice;
 use crate::variants::Variants;
 
@@ -57,6 +57,10 @@ impl Nemesis for Dns {
         Effects::DEGRADES_NETWORK
     }
 
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
     fn variants(&self) -> Variants {
         const NAMES: [&str; 3] = [FAILURES[0].0, FAILURES[1].0, FAILURES[2].0];
         Variants { stack_settings: &NAMES, ..Variants::new([], &[]) }
@@ -78,13 +82,13 @@ impl Nemesis for Dns {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        self.nodes.clone_from(&plan.nodes);
+        self.nodes.extend_from_slice(&plan.nodes);
         on.receipts(&plan.nodes, |node| node.inject(DNS, plan.args.clone())).await.map(on_any)
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let receipts = on.receipts(&self.nodes, |node| node.heal(DNS)).await?;
-        self.nodes.clear();
+        let receipts = on.receipts(&on.ending(&self.nodes), |node| node.heal(DNS)).await?;
+        self.nodes.retain(|node| on.stays_on(node));
         Ok(on_any(receipts))
     }
 }

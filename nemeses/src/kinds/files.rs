@@ -14,7 +14,7 @@ use squall_history::{Effects, Receipt};
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{Damage, FILES, FilesArgs};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene, on_any};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, on_any};
 use crate::nodes::{NodeChoice, known, minority, random_minority, sample};
 use crate::presets::Presets;
 use crate::streams::seed_of;
@@ -122,6 +122,10 @@ impl Nemesis for Files {
         Effects::DAMAGES_FILES
     }
 
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
     fn variants(&self) -> Variants {
         Variants { nodes_min: 3, ..Variants::new(detectable(), &[Aim::One]) }
     }
@@ -147,7 +151,7 @@ impl Nemesis for Files {
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
         let FilesArgs { damage, seed } = FilesArgs::deserialize(&plan.args)?;
-        self.damaged.clone_from(&plan.nodes);
+        self.damaged.extend_from_slice(&plan.nodes);
         let names = on.names();
         let receipts = on.receipts(&plan.nodes, |node| {
             let seed = seed_of(node.name(), &names, seed);
@@ -157,8 +161,8 @@ impl Nemesis for Files {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let receipt = on_any(on.receipts(&self.damaged, |node| node.heal(FILES)).await?);
-        self.damaged.clear();
+        let receipt = on_any(on.receipts(&on.ending(&self.damaged), |node| node.heal(FILES)).await?);
+        self.damaged.retain(|node| on.stays_on(node));
         Ok(receipt)
     }
 }

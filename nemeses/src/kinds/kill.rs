@@ -8,7 +8,7 @@ use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
 use crate::variants::{Aim, Variants};
@@ -55,8 +55,8 @@ impl Nemesis for Kill {
         Ops::new("kill", "start")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene};
 use crate::nodes::{NodeChoice, NodeNames};
 use crate::variants::Variants;
 
@@ -146,8 +146,8 @@ impl Nemesis for Operator {
         Variants::on(&[])
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     fn check(&self, target: &dyn Target) -> Result<()> {

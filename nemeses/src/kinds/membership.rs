@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::operator::members::ByProcedure;
 use crate::entry::{self, Draw, Entry, Named, Package, Setting};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
+use crate::nemesis::{GOES_ON, Nemesis, Ops, Overlap, Plan, Scene, joined};
 use crate::nodes::{self, NodeChoice};
 use crate::start::start_ended;
 use crate::variants::{Aim, Variants};
@@ -92,8 +92,8 @@ impl Nemesis for Membership {
         Ops::new("leave", "join")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {
@@ -142,6 +142,11 @@ impl Nemesis for Membership {
             return Ok(Receipt::unconfirmed("no node was removed"));
         }
         let mut via = others(on, &asked);
+        let names = on.ending(&self.asked);
+        if names.is_empty() {
+            return Ok(Receipt::confirmed(GOES_ON));
+        }
+        let joining = Vec::from_iter(names.iter().filter_map(|name| on.cluster.node(name)));
         let limit = on.scaled(SETTLE);
         let mut deadline = Instant::now() + limit;
         let mut refused = None;
@@ -158,12 +163,11 @@ impl Nemesis for Membership {
                 }
             };
             let missing: Vec<&NodeHandle> =
-                asked.iter().copied().filter(|node| !seen.iter().any(|name| name == node.name())).collect();
+                joining.iter().copied().filter(|node| !seen.iter().any(|name| name == node.name())).collect();
             if missing.is_empty() {
-                let names: Vec<String> = self.asked.iter().cloned().collect();
                 // Some systems exit when their node is removed.
                 start_ended(&names, on).await?;
-                self.asked.clear();
+                self.asked.retain(|node| on.stays_on(node));
                 return Ok(Receipt::confirmed(format!(
                     "{} joined: members {}",
                     words::nodes(&names),

@@ -1,5 +1,6 @@
 //! Partitions of the network between nodes, or between clients and nodes.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, ensure};
@@ -13,10 +14,10 @@ use squall_history::{Effects, Receipt};
 use squall_targets::{Cluster, NodeHandle};
 
 use crate::entry::{Draw, Entry, Exchanged, Package, Setting, constant};
-use crate::faults::{At, CutArgs, CutOptions, LOST};
+use crate::faults::{At, CutArgs, CutOptions, DROPPED_BEFORE, LOST};
 use crate::grudge::{Grudge, SHAPES, Shape};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene, joined};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, joined};
 use crate::network;
 use crate::network::clients::{self, CLIENTS, Clients};
 use crate::nodes::{Exchange, NodeChoice, NodeNames, with_remark};
@@ -114,16 +115,31 @@ impl Settings {
 ///
 /// The fault is confirmed if every direction was cut both at injection and at healing, and at least one dropped
 /// packets or had a connection reset. An idle direction has nothing to drop, but would not have let anything pass.
-#[derive(Clone, Copy, Debug, Default)]
+///
+/// Partitions between nodes add up if they have the same options: the one filter then cuts the directions of all.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Partition {
     /// Whether rules may exist on the nodes, and not only on the switch.
     on_nodes: bool,
-    /// The number of open connections that the current injection has reset.
-    connections_reset: u64,
+    in_force: Vec<InForce>,
     /// Whether the probe must check that the clients can be cut off.
     needs_clients: bool,
     /// Whether the current injection cuts off the clients.
     cuts_clients: bool,
+}
+
+/// A direction: from the first address to the second.
+type Pair = (IpAddr, IpAddr);
+
+/// A partition that has not been healed, with its effect so far.
+#[derive(Clone, Debug)]
+struct InForce {
+    plan: Plan,
+    /// The directions that it cuts.
+    pairs: BTreeSet<Pair>,
+    /// The packets that were dropped in them until the filter last changed.
+    dropped: u64,
+    connections_reset: u64,
 }
 
 /// The arguments in the plan of a partition.
@@ -154,6 +170,17 @@ impl Nemesis for Partition {
 
     fn effects(&self) -> Effects {
         Effects::CUTS_NETWORK
+    }
+
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
+    fn conflicts(&self, plan: &Plan, earlier: &Plan) -> bool {
+        match [plan, earlier].map(|plan| Planned::deserialize(&plan.args)) {
+            [Ok(planned), Ok(earlier)] => planned.how != earlier.how,
+            _ => true,
+        }
     }
 
     fn variants(&self) -> Variants {
@@ -209,33 +236,38 @@ impl Nemesis for Partition {
     }
 
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt> {
-        let receipt =
-            if let Ok(PlannedForClients { clients, how }) = PlannedForClients::deserialize(&plan.args) {
-                let on = Scene { cluster: &clients::as_node(on.cluster)?, ..*on };
-                self.cuts_clients = true;
-                Partition::default().cut_off(Planned { grudge: clients.links(&plan.nodes), how }, &on).await?
-            } else {
-                self.cut_off(Planned::deserialize(&plan.args)?, on).await?
-            };
-        self.connections_reset =
-            receipt.measured.get("connections_reset").and_then(Value::as_u64).unwrap_or(0);
+        let for_clients = PlannedForClients::deserialize(&plan.args).ok();
+        let with_clients = for_clients.as_ref().map(|_| clients::as_node(on.cluster)).transpose()?;
+        let on = Scene { cluster: with_clients.as_ref().unwrap_or(on.cluster), ..*on };
+        self.cuts_clients = for_clients.is_some();
+        let Planned { grudge, how } = match for_clients {
+            Some(PlannedForClients { clients, how }) => Planned { grudge: clients.links(&plan.nodes), how },
+            None => Planned::deserialize(&plan.args)?,
+        };
+        let pairs = addresses(&grudge, on.cluster)?;
+        ensure!(!pairs.is_empty(), "the grudge cuts nothing");
+        let all = self.in_force.iter().flat_map(|partition| &partition.pairs).chain(&pairs);
+        let all = all.copied().collect();
+        let receipt = self.cut_only(&all, &how, &on).await?;
+        let connections_reset = measured(&receipt, "connections_reset");
+        self.in_force.push(InForce { plan: plan.clone(), pairs, dropped: 0, connections_reset });
         Ok(receipt)
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let reset = std::mem::take(&mut self.connections_reset);
-        let mut receipt = if self.cuts_clients {
-            Partition::default().restore(&Scene { cluster: &clients::as_node(on.cluster)?, ..*on }).await?
-        } else {
-            self.restore(on).await?
+        let (mut receipt, ended) = match on.staying() {
+            [] => (self.restore(on).await?, std::mem::take(&mut self.in_force)),
+            staying => (dropped(0), self.keep_only(staying, on).await?),
         };
-        self.cuts_clients = false;
+        if receipt.measured.contains_key(LOST) || !receipt.measured.contains_key("dropped") {
+            return Ok(receipt);
+        }
+        if let Some(earlier @ 1..) = ended.iter().map(|partition| partition.dropped).max() {
+            receipt = dropped(earlier + measured(&receipt, "dropped"));
+        }
         // A reset connection is an effect, even if its ends send nothing more until the partition heals.
-        if !receipt.confirmed
-            && reset > 0
-            && receipt.measured.contains_key("dropped")
-            && !receipt.measured.contains_key(LOST)
-        {
+        let reset: u64 = ended.iter().map(|partition| partition.connections_reset).sum();
+        if !receipt.confirmed && reset > 0 {
             receipt.confirmed = true;
             receipt.evidence += &format!(", {} reset", count(reset, "connection"));
         }
@@ -244,18 +276,57 @@ impl Nemesis for Partition {
 }
 
 impl Partition {
-    async fn cut_off(&mut self, Planned { grudge, how }: Planned, on: &Scene<'_>) -> Result<Receipt> {
-        let pairs = addresses(&grudge, on.cluster)?;
-        ensure!(!pairs.is_empty(), "the grudge cuts nothing");
+    /// Restores the directions that none of the `staying` partitions cuts. Returns the other partitions.
+    async fn keep_only(&mut self, staying: &[Plan], on: &Scene<'_>) -> Result<Vec<InForce>> {
+        let Planned { how, .. } = Planned::deserialize(&staying[0].args)?;
+        let kept = self.in_force.iter().filter(|partition| staying.contains(&partition.plan));
+        let pairs = kept.flat_map(|partition| &partition.pairs).copied().collect();
+        self.cut_only(&pairs, &how, on).await?;
+        // Two partitions may have the same plan.
+        let mut ended = std::mem::take(&mut self.in_force);
+        for plan in staying {
+            if let Some(at) = ended.iter().rposition(|partition| partition.plan == *plan) {
+                self.in_force.push(ended.remove(at));
+            }
+        }
+        Ok(ended)
+    }
+
+    /// Moves the counts of a filter that has changed from its receipt to the partitions that were in force.
+    fn note_dropped(&mut self, receipt: &mut Receipt) -> Result<()> {
+        let Some(counts) = receipt.measured.remove(DROPPED_BEFORE) else { return Ok(()) };
+        for (pair, packets) in Vec::<(Pair, u64)>::deserialize(counts)? {
+            for partition in self.in_force.iter_mut().filter(|partition| partition.pairs.contains(&pair)) {
+                partition.dropped += packets;
+            }
+        }
+        Ok(())
+    }
+
+    /// Cuts these directions in place of those that are cut now. No packet passes in a direction that stays cut.
+    async fn cut_only(
+        &mut self,
+        pairs: &BTreeSet<Pair>,
+        how: &CutOptions,
+        on: &Scene<'_>,
+    ) -> Result<Receipt> {
         let switch = if how.reset { network::switch(on.cluster).await } else { on.cluster.switch.as_ref() };
         if let Some(switch) = switch {
-            return switch.inject("cut", cut(At::Switch, pairs, &how)).await;
+            let mut receipt =
+                switch.inject("cut", cut(At::Switch, pairs.iter().copied().collect(), how)).await?;
+            self.note_dropped(&mut receipt)?;
+            return Ok(receipt);
         }
         self.on_nodes = true;
-        let receivers = on.cluster.only(|node| !received_by(node, &pairs).is_empty()).names();
-        let receipts = on
-            .receipts(&receivers, |node| node.inject("cut", cut(At::Node, received_by(node, &pairs), &how)))
+        let earlier = self.in_force.iter().flat_map(|partition| &partition.pairs);
+        let changing = earlier.chain(pairs).copied().collect();
+        let receivers = on.cluster.only(|node| !received_by(node, &changing).is_empty()).names();
+        let mut receipts = on
+            .receipts(&receivers, |node| node.inject("cut", cut(At::Node, received_by(node, pairs), how)))
             .await?;
+        for (_, receipt) in &mut receipts {
+            self.note_dropped(receipt)?;
+        }
         let directions = sum(&receipts, "directions");
         let reset = sum(&receipts, "connections_reset");
         let mut receipt = joined(receipts);
@@ -271,48 +342,54 @@ impl Partition {
     }
 
     async fn restore(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let switch = on.cluster.switch.as_ref();
+        let with_clients = self.cuts_clients.then(|| clients::as_node(on.cluster)).transpose()?;
+        let cluster = with_clients.as_ref().unwrap_or(on.cluster);
+        let switch = cluster.switch.as_ref();
         if let Some(switch) = switch
             && !self.on_nodes
         {
             return switch.heal("cut").await;
         }
         // Heal everywhere, because a failed injection may have reached any node.
-        let calls = on
-            .cluster
+        let calls = cluster
             .nodes
             .iter()
             .chain(switch)
             .map(async |node: &NodeHandle| Ok((node.name().to_owned(), node.heal("cut").await?)));
         let receipts: Vec<(String, Receipt)> = join_all(calls).await.into_iter().collect::<Result<_>>()?;
-        self.on_nodes = switch.is_none();
+        self.on_nodes = false;
+        self.cuts_clients = false;
         // Some rules vanished early, and it is unknown for how long those directions were open.
         let lost: Vec<(String, Receipt)> =
             receipts.iter().filter(|(_, receipt)| receipt.measured.contains_key(LOST)).cloned().collect();
         if !lost.is_empty() {
             return Ok(joined(lost));
         }
-        let dropped = sum(&receipts, "dropped");
-        let evidence = match dropped {
-            0 => "no packet was dropped".to_owned(),
-            _ => format!("{} dropped", count(dropped, "packet")),
-        };
-        Ok(Receipt { confirmed: dropped > 0, ..Receipt::confirmed(evidence) }.with("dropped", dropped))
+        Ok(dropped(sum(&receipts, "dropped")))
     }
 }
 
-fn cut(at: At, pairs: Vec<(IpAddr, IpAddr)>, how: &CutOptions) -> Value {
+/// The receipt of a partition that has dropped this many packets.
+fn dropped(packets: u64) -> Receipt {
+    let receipt = match packets {
+        0 => Receipt::unconfirmed("no packet was dropped"),
+        _ => Receipt::confirmed(format!("{} dropped", count(packets, "packet"))),
+    };
+    receipt.with("dropped", packets)
+}
+
+fn cut(at: At, pairs: Vec<Pair>, how: &CutOptions) -> Value {
     json!(CutArgs { at, pairs, how: how.clone() })
 }
 
 /// The directions that end at this node.
-fn received_by(node: &NodeHandle, pairs: &[(IpAddr, IpAddr)]) -> Vec<(IpAddr, IpAddr)> {
+fn received_by(node: &NodeHandle, pairs: &BTreeSet<Pair>) -> Vec<Pair> {
     pairs.iter().filter(|(_, to)| node.node.ips().any(|ip| ip == *to)).copied().collect()
 }
 
 /// The directions to cut, for each address that the nodes have.
-fn addresses(grudge: &Grudge, cluster: &Cluster) -> Result<Vec<(IpAddr, IpAddr)>> {
-    let mut pairs = Vec::new();
+fn addresses(grudge: &Grudge, cluster: &Cluster) -> Result<BTreeSet<Pair>> {
+    let mut pairs = BTreeSet::new();
     for (from, to) in grudge.pairs() {
         let from = &cluster.node(from).with_context(|| format!("there is no node {from}"))?.node;
         let to = &cluster.node(to).with_context(|| format!("there is no node {to}"))?.node;
@@ -324,5 +401,9 @@ fn addresses(grudge: &Grudge, cluster: &Cluster) -> Result<Vec<(IpAddr, IpAddr)>
 }
 
 fn sum(receipts: &[(String, Receipt)], what: &str) -> u64 {
-    receipts.iter().filter_map(|(_, receipt)| receipt.measured.get(what)?.as_u64()).sum()
+    receipts.iter().map(|(_, receipt)| measured(receipt, what)).sum()
+}
+
+fn measured(receipt: &Receipt, what: &str) -> u64 {
+    receipt.measured.get(what).and_then(Value::as_u64).unwrap_or(0)
 }

@@ -9,7 +9,7 @@ use squall_history::{Effects, Receipt};
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{GOES_ON, Nemesis, Ops, Overlap, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::variants::{Aim, Variants};
 
@@ -55,8 +55,8 @@ impl Nemesis for Pause {
         Ops::new("pause", "resume")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     fn pauses(&self) -> bool {
@@ -72,9 +72,12 @@ impl Nemesis for Pause {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let paused: Vec<String> = self.paused.iter().cloned().collect();
-        let receipt = on.each(&paused, |node| node.heal("signal")).await?;
-        self.paused.clear();
+        let ending = on.ending(&self.paused);
+        if ending.is_empty() && !self.paused.is_empty() {
+            return Ok(Receipt::confirmed(GOES_ON));
+        }
+        let receipt = on.each(&ending, |node| node.heal("signal")).await?;
+        self.paused.retain(|node| on.stays_on(node));
         Ok(receipt)
     }
 }

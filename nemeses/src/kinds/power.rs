@@ -14,7 +14,7 @@ use squall_targets::cluster::local::SharedDisk;
 use crate::entry::{Draw, Entry, Named, Package, Setting, constant};
 use crate::faults::{ANNOUNCE_POWER_FAILURE, DISK, DiskArgs, FUSE};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined_with};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene, joined_with};
 use crate::nodes::{self, CHOICES, NodeChoice, NodeNames, with_remark};
 use crate::start::{hold_down, start_again};
 use crate::variants::{Aim, Variants};
@@ -123,8 +123,8 @@ impl Nemesis for Power {
         Ops::new("power-off", "power-on")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     async fn probe(&mut self, on: &Scene<'_>) -> Result<()> {

@@ -15,7 +15,7 @@ use super::membership::{LEAVERS, SETTLE, capability, draw_leaving, leaving, list
 use super::operator::members::ByProcedure;
 use crate::entry::{Entry, Package, Setting};
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, joined};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene, joined};
 use crate::nodes::NodeChoice;
 use crate::start::held_down_by;
 use crate::variants::{Aim, Variants};
@@ -75,8 +75,8 @@ impl Nemesis for Replace {
         Ops::new("replace", "rejoin")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

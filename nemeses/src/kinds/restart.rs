@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::entry::{self, Entry, Package, Setting};
 use crate::injection::Injection;
-use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Plan, Scene, joined};
+use crate::nemesis::{NO_PROCESS, Nemesis, Ops, Overlap, Plan, Scene, joined};
 use crate::nodes::{self, CHOICES, NodeChoice};
 use crate::start::{answers, start_again};
 use crate::variants::{Aim, Variants};
@@ -177,8 +177,8 @@ impl Nemesis for Restart {
         }
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

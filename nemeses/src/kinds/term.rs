@@ -12,7 +12,7 @@ use squall_targets::NodeHandle;
 use crate::entry::{Entry, Package, Setting, constant};
 use crate::faults::settings;
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene};
 use crate::nodes::{self, CHOICES};
 use crate::start::{hold_down, start_again};
 use crate::variants::{Aim, Variants};
@@ -88,8 +88,8 @@ impl Nemesis for Term {
         Ops::new("term", "start-again")
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
     async fn plan(&mut self, asked: &Injection, on: &Scene<'_>, rng: &mut ChaCha8Rng) -> Result<Plan> {

@@ -13,7 +13,7 @@ use squall_history::{Effects, Receipt, Unknown};
 use crate::entry::{Entry, Named, Package, Setting, given_or};
 use crate::faults::{Headroom, Share};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Plan, Scene, on_any};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, on_any};
 use crate::nodes::CHOICES;
 use crate::start::{start_ended, with_started};
 use crate::variants::{Aim, Variants};
@@ -184,6 +184,10 @@ impl Nemesis for Throttle {
         }
     }
 
+    fn overlap(&self) -> Overlap {
+        Overlap::AddsUnlessInConflict
+    }
+
     fn variants(&self) -> Variants {
         // Two quotas are enough: the third lies between them.
         Variants::new(
@@ -216,11 +220,11 @@ impl Nemesis for Throttle {
     }
 
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
-        let names: Vec<String> = self.touched.iter().cloned().collect();
+        let names = on.ending(&self.touched);
         let receipt = on_any(on.receipts(&names, |node| node.heal(self.lack.fault())).await?);
         // A process may have exited because it ran out of memory.
         let started = start_ended(&names, on).await?;
-        self.touched.clear();
+        self.touched.retain(|node| on.stays_on(node));
         Ok(with_started(receipt, &started))
     }
 }

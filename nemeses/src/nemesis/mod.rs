@@ -1,5 +1,6 @@
 //! The nemesis trait.
 
+mod overlap;
 mod plan;
 mod receipts;
 mod scene;
@@ -11,9 +12,10 @@ use rand_chacha::ChaCha8Rng;
 use squall_history::{Effects, Receipt};
 use squall_targets::Target;
 
+pub use self::overlap::Overlap;
 pub use self::plan::Plan;
 pub use self::receipts::PARTIAL;
-pub(crate) use self::receipts::{NO_PROCESS, joined, joined_with, on_any};
+pub(crate) use self::receipts::{GOES_ON, NO_PROCESS, joined, joined_with, on_any};
 pub(crate) use self::scene::Context;
 pub use self::scene::Scene;
 pub(crate) use self::skip::Skip;
@@ -61,19 +63,15 @@ pub trait Nemesis: Send {
         Ops::new(format!("start-{}", self.fault()), format!("stop-{}", self.fault()))
     }
 
-    /// Whether an injection adds to the previous one, as a second kill does. If not, the previous one is healed first.
-    fn stacks(&self) -> bool {
-        false
+    /// How an injection relates to the earlier ones that are in force. By default they are healed first.
+    fn overlap(&self) -> Overlap {
+        Overlap::Replaces
     }
 
-    /// Like [`stacks`](Nemesis::stacks), for a nemesis that can add only some plans to those in force.
-    fn stacks_plan(&self, _plan: &Plan) -> bool {
-        self.stacks()
-    }
-
-    /// Whether one of several injections can be ended alone, by healing all and repeating the others.
-    fn heals_singly(&self) -> bool {
-        false
+    /// Whether an `earlier` injection must be healed before this plan is injected. By default, that is so if the two
+    /// have a node in common, and the nemesis has declared that its faults may conflict.
+    fn conflicts(&self, plan: &Plan, earlier: &Plan) -> bool {
+        self.overlap().may_replace() && plan.shares_node_with(earlier)
     }
 
     /// Whether the fault pauses its nodes, so that other faults would have no effect on them.
@@ -137,7 +135,7 @@ pub trait Nemesis: Send {
     async fn inject(&mut self, plan: &Plan, on: &Scene<'_>) -> Result<Receipt>;
 
     /// Undoes all injections, including partial ones, and reports the measurements taken while they were in force.
-    /// Idempotent.
+    /// Idempotent. A nemesis whose faults [heal alone](Overlap) leaves those in force that the scene calls staying.
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt>;
 }
 
@@ -147,9 +145,8 @@ macro_rules! describe_as_inner {
         describe_as_inner! { $this => $inner;
             fault() -> &str,
             ops() -> $crate::Ops,
-            stacks() -> bool,
-            stacks_plan(plan: &Plan) -> bool,
-            heals_singly() -> bool,
+            overlap() -> $crate::Overlap,
+            conflicts(plan: &Plan, earlier: &Plan) -> bool,
             pauses() -> bool,
             effects() -> $crate::Effects,
             only_delays(settings: &str) -> bool,

@@ -27,6 +27,10 @@ impl Plan {
         Plan { what: words::nodes(&nodes), nodes, args: Value::Null }
     }
 
+    pub(crate) fn shares_node_with(&self, other: &Plan) -> bool {
+        self.nodes.iter().any(|node| other.nodes.contains(node))
+    }
+
     /// The plan from a journal, for a replay in which the nodes have other names or roles. A journal holds the
     /// description as text, and only the nemesis knows the form of the arguments, so both are searched for names.
     pub(crate) fn renamed(self, new: NewName<'_>) -> Plan {

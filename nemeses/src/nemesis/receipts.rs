@@ -15,6 +15,9 @@ const EVIDENCE_BY_NODE: &str = "evidence_by_node";
 /// The evidence for a node on which no process was running.
 pub(crate) const NO_PROCESS: &str = "no process was running";
 
+/// The evidence of a healing that changes nothing, because all its nodes have another fault of its kind.
+pub(crate) const GOES_ON: &str = "another fault of this kind goes on there";
+
 /// The key, among the measurements of an unconfirmed receipt, that marks an effect on only some of the nodes.
 pub const PARTIAL: &str = "is_partial";
 

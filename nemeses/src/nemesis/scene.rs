@@ -29,14 +29,21 @@ pub(crate) struct Context {
     pub(crate) paused: BTreeSet<String>,
     /// While a fault is planned, the nodes that are exempt from it.
     pub(crate) exempt: Vec<String>,
+    /// While faults are healed, the plans of those of their kind that stay in force.
+    pub(crate) staying: Vec<Plan>,
     /// Whether a fault hinders the cluster, or is being injected at the same time.
     pub(crate) is_disturbed: bool,
     /// Turns true when the run is told to stop.
     pub(crate) stop: Option<watch::Receiver<bool>>,
 }
 
-static NO_FAULT: Context =
-    Context { paused: BTreeSet::new(), exempt: Vec::new(), is_disturbed: false, stop: None };
+static NO_FAULT: Context = Context {
+    paused: BTreeSet::new(),
+    exempt: Vec::new(),
+    staying: Vec::new(),
+    is_disturbed: false,
+    stop: None,
+};
 
 /// The cluster and the target that a nemesis acts on.
 #[derive(Clone, Copy)]
@@ -67,6 +74,21 @@ impl<'a> Scene<'a> {
     /// Whether no other fault is in force.
     pub(crate) fn is_calm(&self) -> bool {
         !self.context.is_disturbed
+    }
+
+    /// While faults are healed, the plans of those of their kind that stay in force.
+    pub(crate) fn staying(&self) -> &'a [Plan] {
+        &self.context.staying
+    }
+
+    /// Whether a fault of the kind that is being healed stays in force on this node.
+    pub(crate) fn stays_on(&self, node: &String) -> bool {
+        self.staying().iter().any(|plan| plan.nodes.contains(node))
+    }
+
+    /// The nodes among `touched` on which the healing leaves no fault of its kind.
+    pub(crate) fn ending<'n>(&self, touched: impl IntoIterator<Item = &'n String>) -> Vec<String> {
+        touched.into_iter().filter(|node| !self.stays_on(node)).cloned().collect()
     }
 
     /// Completes when the run is told to stop, and never if nobody can tell it to.

@@ -9,7 +9,7 @@ use squall_history::{Effects, FaultEvent, Receipt};
 use squall_targets::agent::points::Point;
 
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Plan, Scene};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene};
 
 /// The operation that [`Chaos`](crate::Chaos) answers by injecting faults and then releasing a held call.
 pub(crate) const AT_POINT: &str = "at-point";
@@ -89,8 +89,8 @@ impl Nemesis for Hold {
         Effects::DELAYS_CALL
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     /// The injection has the delay and the node, as in `200ms@n1`.

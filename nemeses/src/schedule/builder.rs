@@ -221,7 +221,7 @@ impl<'a> Builder<'a> {
                     name,
                     ops: nemesis.ops(),
                     effects: nemesis.effects(),
-                    heals_singly: nemesis.heals_singly(),
+                    overlap: nemesis.overlap(),
                     prepare,
                 });
                 self.kinds.len() - 1

@@ -214,7 +214,7 @@ impl Compiler<'_> {
     }
 
     fn step(&mut self, spec: &StepSpec, within: Length, position: Position) -> Result<Step, Mistake> {
-        let StepSpec { at, mut lasts, hold, every, times, .. } = *spec;
+        let StepSpec { at, delay, mut lasts, hold, every, times, .. } = *spec;
         self.check_event_and_nodes(spec, position)?;
         let mut faults = self.faults(spec, position)?;
         let when = self.awaited_call(&faults, position)?.or(spec.when.clone());
@@ -251,6 +251,7 @@ impl Compiler<'_> {
         Ok(Step {
             when,
             at,
+            delay,
             lasts,
             took: Duration::ZERO,
             hold,

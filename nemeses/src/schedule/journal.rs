@@ -129,6 +129,7 @@ impl ReplayStep {
             faults: self.faults,
             nodes: None,
             when: None,
+            delay: Duration::ZERO,
             hold: Duration::ZERO,
         };
         let Some(Hit { point, call }) = self.hit else { return Ok(step) };

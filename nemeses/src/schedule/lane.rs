@@ -167,12 +167,12 @@ impl Stepping {
     }
 
     /// Offers an event to the step, in a phase that began at `begun_ns`. Returns whether the event triggers it.
-    pub(super) fn offer_event(&mut self, seen: Arc<Seen>, begun_ns: u64) -> bool {
+    pub(super) fn offer_event(&mut self, seen: Arc<Seen>, begun_ns: u64, step: &Step) -> bool {
         let Some(at_ns) = seen.time_ns.checked_sub(begun_ns) else { return false };
         if self.waits_ns.is_none_or(|from_ns| at_ns < from_ns) {
             return false;
         }
-        self.due_ns = at_ns;
+        self.due_ns = at_ns.saturating_add(nanos(step.delay));
         self.seen = Some(seen);
         self.waits_ns = None;
         true

@@ -114,8 +114,7 @@ impl ManualFault {
         }
     }
 
-    /// Heals the fault. Most kinds are healed as a whole, so with others of its kind in force, it may last until they
-    /// end.
+    /// Heals the fault. A procedure lasts until the others of its kind end.
     ///
     /// # Errors
     /// The healing has failed.
@@ -123,7 +122,7 @@ impl ManualFault {
         let kind = self.plot.kind_of(0);
         let value = match &self.injected {
             _ if is_last_of_kind => Value::Null,
-            Some(injected) if kind.heals_singly => heal_only(injected),
+            Some(injected) if kind.overlap.heals_alone() => heal_only(injected),
             _ => return Ok(()),
         };
         perform(chaos, &Op::new(kind.ops.heal.clone()).value(value)).await.map(drop)

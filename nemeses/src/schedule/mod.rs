@@ -53,7 +53,7 @@ pub use self::theme::Theme;
 pub use self::trigger::{Trigger, Triggers};
 use crate::entry::{Entry, Setting};
 use crate::injection::{Injection, Place};
-use crate::nemesis::{Nemesis, Ops, Scene};
+use crate::nemesis::{Nemesis, Ops, Overlap, Scene};
 use crate::nodes::NodeNames;
 use crate::spec::FaultSpec;
 
@@ -93,8 +93,7 @@ struct Kind {
     name: String,
     ops: Ops,
     effects: Effects,
-    /// See [`Nemesis::heals_singly`].
-    heals_singly: bool,
+    overlap: Overlap,
     /// The node faults that must be prepared before the target starts.
     prepare: BTreeSet<&'static str>,
 }
@@ -132,6 +131,8 @@ struct Step {
     nodes: Option<Place>,
     /// The index of the event that the step waits for, if any.
     when: Option<usize>,
+    /// The time from the step's event to its injection.
+    delay: Duration,
     /// How long the system call at the step's crash point stays held after the faults are in force.
     hold: Duration,
 }
@@ -149,6 +150,7 @@ impl Step {
             pick: 1,
             nodes: None,
             when: None,
+            delay: Duration::ZERO,
             hold: Duration::ZERO,
         }
     }

@@ -219,7 +219,7 @@ pub(super) const PATTERNS: &[Pattern] = &[
             beat(SOON, (0.2, 0.2), &["kill:n3"]),
             beat(Begin((0.1, 0.1)), (1.3, 1.3), &["partition:isolate"]),
             lasting(Begin((0.02, 0.02)), &["membership:n4"]),
-            lasting(Begin((1.28, 1.28)), &["partition:n1"]),
+            beat(Begin((1.28, 1.28)), (1.2, 1.2), &["partition:n1"]),
             beat(Elected, (2.5, 3.0), &["partition:{n1,n3|n2,n4} & restart:n3 & membership:n1"]),
         ],
     },

@@ -170,7 +170,7 @@ impl Player {
             if self.foresees {
                 let time_ns = begun_ns.saturating_add(nanos(step.at));
                 let seen = Seen::foreseen(self.plot.triggers.trigger(when), time_ns);
-                stepping.offer_event(Arc::new(seen), *begun_ns);
+                stepping.offer_event(Arc::new(seen), *begun_ns, step);
             } else {
                 self.plot.triggers.begin(when);
             }
@@ -192,7 +192,7 @@ impl Player {
             let step = &self.plot.phases[*phase].steps[stepping.place()];
             let Some(when) = step.when else { continue };
             let Some(seen) = triggers.last(when) else { continue };
-            if stepping.offer_event(seen, *begun_ns) {
+            if stepping.offer_event(seen, *begun_ns, step) {
                 // A crash point counts as reached only once the agent confirms that it still holds the call.
                 if !triggers.is_point(when) {
                     triggers.meet(when);
@@ -381,10 +381,10 @@ impl Player {
                     let heal = Op::new(plot.kind_of(fault).ops.heal.clone());
                     let is_last_of_kind =
                         faults[at + 1..].iter().all(|&later| plot.faults[later].kind != kind);
-                    // Healing affects all faults of most kinds, so wait for the last of them.
+                    // A fault that cannot heal alone waits for the last of its kind.
                     if *open == 0 {
                         self.push(heal);
-                    } else if plot.kind_of(fault).heals_singly && is_last_of_kind {
+                    } else if plot.kind_of(fault).overlap.heals_alone() && is_last_of_kind {
                         self.push(heal.value(heal_only(&injected)));
                     }
                 }

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use async_trait::async_trait;
 use chatter::{Heard, heard};
+use serde_json::json;
 use squall_history::{Op, Receipt};
 use squall_nemeses::journal::{open_faults, read};
 use squall_nemeses::{Chaos, Journal, Phase, Schedule, Setting, faults};
@@ -102,6 +103,19 @@ impl Flags for Chatter {
     }
 }
 
+/// Two partitions that share a direction are both in force, and the first heals alone.
+async fn overlapping_partitions(chaos: &Chaos, cluster: &Cluster) -> Result<()> {
+    perform(chaos, "start-partition", "{n1>n2,n3}").await?;
+    let first = chaos.in_force().await[0].id;
+    perform(chaos, "start-partition", "{n1,n3>n2}").await?;
+    chat(cluster, &[(1, 2), (1, 3), (3, 2)]).await.context("two partitions")?;
+    let healed = chaos.perform(&Op::new("stop-partition").value(json!({ "only": [first] }))).await;
+    ensure!(healed.error.is_none(), "{healed:?}");
+    chat(cluster, &[(1, 2), (3, 2)]).await.context("the second of two partitions")?;
+    perform(chaos, "stop-partition", "").await?;
+    chat(cluster, &[]).await.context("after two partitions")
+}
+
 fn controller() -> Result<()> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let folder = tempfile::tempdir()?;
@@ -134,10 +148,11 @@ names: Vec::new(),
         chat(&cluster, &[(1, 2), (1, 3), (2, 1), (3, 1)]).await.context("n1 alone")?;
         perform(&chaos, "stop-partition", "").await?;
         chat(&cluster, &[]).await.context("after a partition")?;
+        overlapping_partitions(&chaos, &cluster).await?;
 
         perform(&chaos, "start-partition", "{n1>n2}+port=7001").await?;
         chat(&cluster, &[(1, 2)]).await.context("n2 deaf to n1 at the port of the chat")?;
-        // A new partition replaces the previous one.
+        // A partition with other options replaces the previous one.
         perform(&chaos, "start-partition", "n1+port=9").await?;
         chat(&cluster, &[]).await.context("another port")?;
         perform(&chaos, "start-partition", "n3+reset").await?;
@@ -190,7 +205,7 @@ names: Vec::new(),
         ensure!(
             summary
                 == "1 clock skew, 1 processor quota, 1 crash-loop, 1 restart with other flags, 2 kills, 1 \
-                    memory limit, 2 packet faults, 6 partitions (1 not confirmed), 3 pauses, 1 region map, 1 restart, \
+                    memory limit, 2 packet faults, 8 partitions (1 not confirmed), 3 pauses, 1 region map, 1 restart, \
                     1 rolling restart, 1 slow node, 2 terminations",
             "{summary}"
         );

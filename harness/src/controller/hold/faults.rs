@@ -92,13 +92,13 @@ impl<'a> ManualFaults<'a> {
         let (mut fault, nemesis) =
             ManualFault::new(list, prepared, &Scene::new(exposed, target.as_ref()), seed).await?;
         if self.of_scenario.is_some()
-            && !nemesis.stacks()
+            && nemesis.overlap().may_replace()
             && let Some((other, _)) = self.open.iter().find(|(other, _)| other.kind() == fault.kind())
         {
             bail!("{item} would replace {}: heal that first", other.spec());
         }
         if let Some(of_run) = of_run
-            && !nemesis.stacks()
+            && nemesis.overlap().may_replace()
         {
             // The new fault replaces the run's fault of the same kind. Ignore the result: the run may have no such
             // nemesis.

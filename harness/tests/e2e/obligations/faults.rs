@@ -126,7 +126,7 @@ fn a_fault_that_another_replaces_gets_a_warning() {
     let folder = Folder::new();
     folder.write(
         "faults.toml",
-        "step = [{ fault = 'partition:n1' }, { at = '500ms', fault = 'partition:n2' }]",
+        "step = [{ fault = 'partition:n1' }, { at = '500ms', fault = 'partition:reset@n2' }]",
     );
     folder
         .squall("test --schedule faults.toml --time-limit 3s")

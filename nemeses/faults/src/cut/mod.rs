@@ -55,6 +55,10 @@ pub struct CutArgs {
 /// The key in `measured` for the number of directions whose rules vanished before healing. Absent if none did.
 pub const LOST: &str = "directions_lost";
 
+/// The key in `measured` of a cut that has replaced another: the pairs of that one that have dropped packets, each with
+/// their number.
+pub const DROPPED_BEFORE: &str = "dropped_before";
+
 /// A direction: from the first address to the second.
 pub(super) type Pair = (IpAddr, IpAddr);
 
@@ -129,6 +133,14 @@ impl Cut {
         self.preferred.as_ref()?(at, &self.wiring)
     }
 
+    /// The pairs that have dropped packets, each with their number. A filter that has died has lost its counts.
+    fn dropped_so_far(&self) -> Vec<(Pair, u64)> {
+        let placed = self.filter.as_ref().filter(|_| !self.asked.is_empty());
+        let mut counts = placed.and_then(|placed| placed.filter.locked().read().ok()).unwrap_or_default();
+        counts.retain(|&(_, packets)| packets > 0);
+        counts
+    }
+
     fn filter(&mut self, at: At) -> Result<&Shared> {
         let network = Network::of_target();
         if self.filter.as_ref().is_none_or(|placed| !placed.is(at, network.as_ref())) {
@@ -183,6 +195,7 @@ impl NodeFault for Cut {
         asked.sort_unstable();
         asked.dedup();
         self.flapper = None;
+        let dropped_before = self.dropped_so_far();
         self.asked.clone_from(&asked);
         let set = self.filter(at)?.locked().set(&asked, &how);
         if set.is_err() {
@@ -204,6 +217,9 @@ impl NodeFault for Cut {
         }
         .with("directions", directions(&self.wiring, &there))
         .with("by", by);
+        if !dropped_before.is_empty() {
+            receipt = receipt.with(DROPPED_BEFORE, serde_json::to_value(dropped_before)?);
+        }
         if how.reset {
             // Busy connections hit the rule; idle ones are reset here. If that fails, they stay open until they send.
             match filter.locked().reset_connections(&asked, &how.ports) {

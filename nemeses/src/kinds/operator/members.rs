@@ -11,7 +11,7 @@ use squall_targets::{Cluster, NodeHandle, Target, Unavailable};
 use tokio::time::Instant;
 
 use crate::injection::Injection;
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, Skip, joined};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene, Skip, joined};
 use crate::nodes::NodeChoice;
 use crate::patience::Patience;
 use crate::variants::Variants;
@@ -134,8 +134,8 @@ impl<N: Nemesis + Sync> Nemesis for ByProcedure<N> {
         self.otherwise.ops()
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     fn check(&self, target: &dyn Target) -> Result<()> {

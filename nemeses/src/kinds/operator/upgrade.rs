@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use super::all_is_well;
 use crate::entry::{Entry, Named, Package, Setting, constant};
 use crate::injection::{Injection, Parsed};
-use crate::nemesis::{Nemesis, Ops, Plan, Scene, Skip};
+use crate::nemesis::{Nemesis, Ops, Overlap, Plan, Scene, Skip};
 use crate::nodes::sample;
 use crate::patience::{Hopeless, Patience};
 use crate::variants::Variants;
@@ -289,8 +289,8 @@ impl Nemesis for Upgrade {
         Ops::new(ENTRY.ops.0, ENTRY.ops.1)
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::EndsWithLast
     }
 
     fn check(&self, target: &dyn Target) -> Result<()> {

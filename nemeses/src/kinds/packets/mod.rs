@@ -14,7 +14,7 @@ use squall_history::{Effects, Receipt, node_names};
 use crate::entry::{Entry, Package, Setting, given_or};
 use crate::faults::{CORRUPT, CutOptions, Flow, PORTS, PacketArgs, Profile, SwitchPackets};
 use crate::injection::{Injection, Place};
-use crate::nemesis::{Nemesis, Plan, Scene, joined, joined_with};
+use crate::nemesis::{Nemesis, Overlap, Plan, Scene, joined, joined_with};
 use crate::network::clients::{self, CLIENTS, Clients};
 use crate::nodes::{CHOICES, NodeChoice, NodeNames, others};
 use crate::presets::Presets;
@@ -99,6 +99,8 @@ pub(crate) struct Packets {
     never_corrupts: bool,
     /// Whether the packets between nodes pass through the switch.
     has_switch: bool,
+    /// The injections that have outlasted another, each with the effect that was confirmed until then.
+    confirmed: Vec<(Plan, Receipt)>,
 }
 
 /// The packet fault of each direction, keyed by receiver and then by sender.
@@ -323,22 +325,19 @@ impl Nemesis for Packets {
         })
     }
 
-    fn stacks(&self) -> bool {
-        true
+    fn overlap(&self) -> Overlap {
+        Overlap::Adds
     }
 
-    fn stacks_plan(&self, plan: &Plan) -> bool {
-        let Ok((planned, is_for_clients)) = Planned::of(plan) else { return false };
+    fn conflicts(&self, plan: &Plan, _: &Plan) -> bool {
+        let Ok((planned, is_for_clients)) = Planned::of(plan) else { return true };
         let [own, other] = match is_for_clients {
             true => [&self.with_clients, &self.among_nodes],
             false => [&self.among_nodes, &self.with_clients],
         };
         // Without the switch, both would replace each other's flows on a node.
-        own.admits(&planned) && (self.has_switch || other.receivers.is_empty())
-    }
-
-    fn heals_singly(&self) -> bool {
-        true
+        let shares_filters = !self.has_switch && !other.receivers.is_empty();
+        shares_filters || !own.admits(&planned)
     }
 
     fn variants(&self) -> Variants {
@@ -403,7 +402,25 @@ impl Nemesis for Packets {
         }
     }
 
+    /// Heals all injections, and repeats those that stay.
     async fn heal(&mut self, on: &Scene<'_>) -> Result<Receipt> {
+        let receipt = self.heal_all(on).await?;
+        let earlier = self.confirmed.extract_if(.., |(plan, _)| !on.staying().contains(plan)).last();
+        for plan in on.staying() {
+            self.inject(plan, on).await.context("keeping another fault in force")?;
+            if receipt.confirmed {
+                self.confirmed.push((plan.clone(), receipt.clone()));
+            }
+        }
+        Ok(match earlier {
+            Some((_, earlier)) if !receipt.confirmed => earlier,
+            _ => receipt,
+        })
+    }
+}
+
+impl Packets {
+    async fn heal_all(&mut self, on: &Scene<'_>) -> Result<Receipt> {
         if self.with_clients.receivers.is_empty() {
             return self.among_nodes.heal(on).await;
         }

@@ -46,24 +46,24 @@ impl State {
         }))
     }
 
-    /// Heals the faults of one kind before their time, to make way for another.
-    pub(super) async fn replace(&mut self, at: usize) -> Result<()> {
-        if let open @ 1.. = self.drivers[at].open.len() {
-            self.drivers[at].attempts.replaced += open;
-            self.heal(at).await.context("healing what was in force")?;
+    /// Heals these faults of one kind before their time, to make way for another.
+    pub(super) async fn replace(&mut self, at: usize, ids: Vec<u64>) -> Result<()> {
+        if !ids.is_empty() {
+            self.drivers[at].attempts.replaced += ids.len();
+            self.heal_those(at, Some(&ids)).await.context("healing what was in force")?;
         }
         Ok(())
     }
 
-    /// Heals all faults of one kind and closes their intents. If healing fails, the intents stay open.
-    pub(super) async fn heal(&mut self, at: usize) -> Result<Receipt> {
-        self.heal_those(at, None).await
-    }
-
-    /// Like [`heal`](Self::heal), but puts the faults that are not meant to end in force again.
-    async fn heal_those(&mut self, at: usize, only: Option<&[u64]>) -> Result<Receipt> {
+    /// Heals faults of one kind and closes their intents: `only` these, if the nemesis can leave the others in force.
+    /// If healing fails, the intents stay open.
+    pub(super) async fn heal_those(&mut self, at: usize, only: Option<&[u64]>) -> Result<Receipt> {
+        let driver = &self.drivers[at];
+        let only = only.filter(|_| driver.nemesis.overlap().heals_alone());
+        let staying = driver.open.iter().filter(|open| !open.is_among(only));
+        self.context.staying = staying.map(|open| open.plan.clone()).collect();
+        let paused = self.paused(&driver.ids(|open| open.is_among(only)));
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
-        let paused = self.paused(Some(at));
         let driver = &mut self.drivers[at];
         let began_ns = self.journal.now_ns();
         let kills_before = kills(on.cluster);
@@ -78,22 +78,10 @@ impl State {
         if kills(on.cluster) > kills_before {
             driver.note_restart();
         }
-        for Open { plan, earlier, .. } in driver.open.iter_mut().filter(|open| !open.is_among(only)) {
-            driver.nemesis.inject(plan, &on).await.context("keeping another fault in force")?;
-            if receipt.confirmed {
-                *earlier = Some(receipt.clone());
-            }
-        }
         // A fault at one call takes no node down, and the probe would delay the faults at the next calls.
         let is_at_call = driver.effects.contains(Effects::DELAYS_CALL);
         let down = if is_at_call { Map::new() } else { on.down(&paused).await };
-        let earlier =
-            driver.open.iter().filter(|open| open.is_among(only)).find_map(|open| open.earlier.clone());
-        let receipt = noting(
-            if receipt.confirmed { receipt } else { earlier.unwrap_or(receipt) },
-            Receipt::DOWN_AFTER,
-            down,
-        );
+        let receipt = noting(receipt, Receipt::DOWN_AFTER, down);
         let ended: Vec<Open> = driver.open.extract_if(.., |open| open.is_among(only)).collect();
         for Open { intent, failed, down, .. } in ended {
             let (phase, receipt) = match failed {

@@ -28,7 +28,7 @@ use super::at_point::{AT_POINT, AtPoint, HeldCall, Hit, Hold, MISSED};
 use super::roles::{FIND_LEADER, find_leader};
 use super::values::{InjectValue, TOGETHER, Together};
 use crate::journal::Journal;
-use crate::nemesis::{Context, Nemesis, Ops, Plan, Scene, Skip};
+use crate::nemesis::{Context, Nemesis, Ops, Overlap, Plan, Scene, Skip};
 use crate::nodes::{CHOICES, NodeChoice, known, with_remark};
 use crate::streams::stream;
 
@@ -105,13 +105,16 @@ struct Open {
     plan: Plan,
     /// The error, if the injection failed.
     failed: Option<String>,
-    /// The fault's confirmed effect up to the healing of another of its kind.
-    earlier: Option<Receipt>,
     /// The nodes that did not answer clients before the injection.
     down: Map<String, Value>,
 }
 
 impl Driver {
+    /// The ids of some of its unhealed faults.
+    fn ids(&self, which: impl Fn(&Open) -> bool) -> Vec<u64> {
+        self.open.iter().filter(|open| which(open)).map(|open| open.intent.id).collect()
+    }
+
     /// Notes that processes were killed during a step of this nemesis.
     fn note_restart(&mut self) {
         if self.effects.contains(Effects::UNDECLARED) {
@@ -198,7 +201,7 @@ impl Chaos {
         for at in 0..state.drivers.len() {
             if !state.drivers[at].open.is_empty() {
                 state.update_context(false);
-                let receipt = state.heal(at).await;
+                let receipt = state.heal_those(at, None).await;
                 healed.push((state.drivers[at].nemesis.fault().to_owned(), receipt));
             }
         }
@@ -341,17 +344,16 @@ impl State {
         let mut in_force = self.drivers.iter().filter(|driver| !driver.open.is_empty());
         self.context.is_disturbed =
             injects_others || in_force.any(|driver| driver.effects.hinders_until_healed());
-        self.context.paused = self.paused(None);
+        self.context.paused = self.paused(&[]);
         self.context.exempt.clear();
     }
 
-    /// The nodes that are paused by a fault, ignoring the faults of the driver with the index `healed`.
-    fn paused(&self, healed: Option<usize>) -> BTreeSet<String> {
-        let drivers = self.drivers.iter().enumerate();
-        let pausing = drivers.filter(|(at, driver)| {
-            (driver.nemesis.pauses() || driver.effects.contains(Effects::PAUSES)) && Some(*at) != healed
-        });
-        let open = pausing.flat_map(|(_, driver)| &driver.open);
+    /// The nodes that are paused by a fault, ignoring the faults with the `healed` ids.
+    fn paused(&self, healed: &[u64]) -> BTreeSet<String> {
+        let drivers = self.drivers.iter();
+        let pausing =
+            drivers.filter(|driver| driver.nemesis.pauses() || driver.effects.contains(Effects::PAUSES));
+        let open = pausing.flat_map(|driver| &driver.open).filter(|open| !healed.contains(&open.intent.id));
         open.flat_map(|open| open.intent.nodes.iter().cloned()).collect()
     }
 
@@ -370,11 +372,11 @@ impl State {
     }
 
     async fn plan_and_journal(&mut self, at: usize, value: &InjectValue) -> Result<PreparedFault> {
-        if !self.drivers[at].nemesis.stacks() {
-            self.replace(at).await?;
+        if self.drivers[at].nemesis.overlap() == Overlap::Replaces {
+            self.replace(at, self.drivers[at].ids(|_| true)).await?;
         }
         let on = Scene { cluster: &self.cluster, target: self.target.as_ref(), context: &self.context };
-        let paused = self.paused(None);
+        let paused = self.paused(&[]);
         let driver = &mut self.drivers[at];
         let mut plan = match value {
             InjectValue::New(inject) | InjectValue::After { inject, .. } => {
@@ -396,16 +398,14 @@ impl State {
         // point: a node with a held call may not answer, and waiting for the probe would lengthen the hold.
         let down = if self.hit.is_some() { Map::new() } else { on.down(&paused).await };
         ensure!(self.journal.now_ns() < self.calm_from_ns, Skip("the run has calmed down".to_owned()));
-        if !driver.nemesis.stacks_plan(&plan) {
-            self.replace(at).await?;
-        }
+        let conflicting = driver.ids(|earlier| driver.nemesis.conflicts(&plan, &earlier.plan));
+        self.replace(at, conflicting).await?;
         let driver = &mut self.drivers[at];
         let intent = self.journal.intent(driver.nemesis.fault(), &plan)?;
         driver.open.push(Open {
             intent: intent.clone(),
             plan: plan.clone(),
             failed: None,
-            earlier: None,
             down: down.clone(),
         });
         Ok(PreparedFault { at, plan, intent, down })
@@ -467,8 +467,10 @@ impl State {
     async fn undo(&mut self, at: usize, error: anyhow::Error) -> anyhow::Error {
         let driver = &mut self.drivers[at];
         driver.lacks = driver.lacks.take().or_else(|| error.downcast_ref::<Unavailable>().cloned());
-        driver.open.last_mut().expect("pushed when it was prepared").failed = Some(format!("{error:#}"));
-        match self.heal(at).await {
+        let open = driver.open.last_mut().expect("pushed when it was prepared");
+        open.failed = Some(format!("{error:#}"));
+        let id = open.intent.id;
+        match self.heal_those(at, Some(&[id])).await {
             Ok(_) => error,
             Err(worse) => anyhow!("{error:#}; and it could not be undone: {worse:#}"),
         }

@@ -104,6 +104,8 @@ pub struct StepSpec {
     pub at: Duration,
     /// The event that the step waits for.
     pub when: Option<Trigger>,
+    /// The time from the event to the injection.
+    pub delay: Duration,
     /// Empty if the step only holds a call.
     pub faults: Vec<FaultSpec>,
     /// How many of the faults are injected each time; `None` means all.

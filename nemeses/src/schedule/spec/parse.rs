@@ -117,7 +117,9 @@ fn faults(table: &Table<'_>, key: &str) -> Result<Vec<FaultSpec>> {
 }
 
 fn step(table: &Table<'_>) -> Result<StepSpec> {
-    table.only(&["at", "for", "every", "times", "fault", "faults", "pick", "nodes", "when", "hold"])?;
+    table.only(&[
+        "at", "for", "every", "times", "fault", "faults", "pick", "nodes", "when", "delay", "hold",
+    ])?;
     let when = match table.text("when")? {
         Some(At { value, span }) => Some(value.parse().map_err(|error| table.error_at(span, error))?),
         None => None,
@@ -125,6 +127,7 @@ fn step(table: &Table<'_>) -> Result<StepSpec> {
     let step = StepSpec {
         at: table.time("at", true)?.unwrap_or_default(),
         when,
+        delay: table.time("delay", true)?.unwrap_or_default(),
         faults: faults(table, "faults")?,
         pick: table.count("pick")?,
         nodes: table.string("nodes")?.map(Into::into),
@@ -135,6 +138,13 @@ fn step(table: &Table<'_>) -> Result<StepSpec> {
     };
     if !matches!(step.when, Some(Trigger::Point(_))) {
         table.without(&["hold"], "delays the call of a crash point: add when = \"point:KEY\"")?;
+    }
+    match step.when {
+        None => table.without(&["delay"], "counts from an event: add when = \"leader\", or use at")?,
+        Some(Trigger::Point(_)) => {
+            table.without(&["delay"], "cannot follow a crash point, whose call is held for the faults")?;
+        }
+        Some(_) => {}
     }
     if step.faults.iter().any(FaultSpec::is_at_call) {
         table

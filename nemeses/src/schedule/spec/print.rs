@@ -72,6 +72,7 @@ impl Serialize for StepSpec {
         let mut table = serializer.serialize_map(None)?;
         table.serialize_entry("at", &(!self.at.is_zero()).then(|| time(self.at)))?;
         table.serialize_entry("when", &self.when.as_ref().map(ToString::to_string))?;
+        table.serialize_entry("delay", &(!self.delay.is_zero()).then(|| time(self.delay)))?;
         match &self.faults[..] {
             [fault] => table.serialize_entry("fault", fault)?,
             faults => table.serialize_entry("faults", &non_empty(faults))?,

@@ -172,7 +172,7 @@ fn steps_start_and_end_at_their_times() {
 }
 
 #[test]
-fn faults_on_the_same_nodes_start_together_and_those_of_a_kind_are_healed_with_the_last() {
+fn faults_on_the_same_nodes_start_together_and_each_is_healed_at_its_own_time() {
     does(
         r#"
         [[step]]
@@ -194,6 +194,7 @@ fn faults_on_the_same_nodes_start_together_and_those_of_a_kind_are_healed_with_t
         "
         1.000 s  together on primaries: kill, packets loss=20%, partition
         3.000 s  kill all
+        5.000 s  start
         5.000 s  stop-packets
         5.000 s  stop-partition
         7.000 s  start

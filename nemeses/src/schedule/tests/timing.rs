@@ -32,6 +32,7 @@ fn a_journal_is_replayed_with_its_plans_at_its_times() {
         (1.0, "start-packets"),
         (2.0, "kill"),
         (2.5, "kill"),
+        (2.55, "start"),
         (3.0, "start"),
         (4.0, "stop-packets"),
         (5.0, "start-packets"),

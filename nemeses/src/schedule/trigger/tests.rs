@@ -80,6 +80,29 @@ fn acts(expected: &[(u64, &str, Value)]) -> Vec<(u64, String, Value)> {
 }
 
 #[test]
+fn a_step_with_a_delay_returns_to_the_node_of_an_earlier_event() {
+    let text = r#"step = [
+        { when = "leader", for = "1s", fault = "pause@event" },
+        { when = "leader", delay = "1500ms", for = "1s", fault = "kill@event" },
+    ]"#;
+    let reports: [Report; 2] =
+        [(3000, |board, at| board.leads(at, "n2")), (3500, |board, at| board.leads(at, "n3"))];
+    let on_n2 = json!({ "after": "n2 became leader", "inject": "n2" });
+    let expected = [
+        (30, "pause", on_n2.clone()),
+        (40, "resume", json!(null)),
+        (45, "kill", on_n2),
+        (55, "start", json!(null)),
+    ];
+    assert_eq!(played(text, &reports).0, acts(&expected));
+
+    let error =
+        |keys: &str| read(&format!("step = [{{ {keys} delay = '1s', fault = 'kill' }}]")).err().unwrap();
+    assert!(error("").contains("counts from an event"), "{}", error(""));
+    assert!(error("when = 'point:fsync:wal',").contains("cannot follow a crash point"));
+}
+
+#[test]
 fn a_fault_hits_the_node_that_became_leader_but_not_too_early_nor_too_often() {
     let text = r#"
         [[step]]

@@ -220,6 +220,8 @@ impl Mesh {
 
     async fn inject(&self, fault: &str, at: usize, args: &Value) -> Result<Receipt> {
         let (flows, directions) = self.flows(fault, at, args)?;
+        // Chaos Mesh refuses to change a resource.
+        self.heal(fault, at).await?;
         let name = format!("squall-{fault}-{}-{}", at + 1, self.run.rsplit('-').next().unwrap_or_default());
         let number = self.injections.fetch_add(1, Ordering::Relaxed) + 1;
         let file =

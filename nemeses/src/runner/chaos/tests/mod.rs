@@ -2,6 +2,7 @@
 
 mod effects;
 mod nodes;
+mod overlaps;
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
@@ -235,16 +236,16 @@ async fn a_fault_that_fails_to_heal_stays_open_and_is_retried() {
 }
 
 #[tokio::test]
-async fn a_partition_is_cut_on_the_switch_and_the_next_one_replaces_it() {
+async fn a_partition_is_cut_on_the_switch_and_one_with_other_options_replaces_it() {
     let stage = everything(3, true);
     let value = stage.ok("start-partition", "n1").await;
     assert!(value.contains(r#""what":"{n1} | {n2,n3}""#), "{value}");
-    stage.ok("start-partition", "n2>n1").await;
+    stage.ok("start-partition", "{n2>n1}+port=80").await;
     stage.ok("stop-partition", Value::Null).await;
     assert_eq!(stage.ok("stop-partition", Value::Null).await, "\"nothing was in force\"");
     let [first, heal, second, last] = take(&stage.calls).try_into().unwrap();
     assert_eq!(first.matches("192.0.2.1").count(), 4, "two links, both ways: {first}");
-    assert_eq!(second, r#"switch: inject cut {"at":"switch","pairs":[["192.0.2.2","192.0.2.1"]]}"#);
+    assert!(second.contains(r#""pairs":[["192.0.2.2","192.0.2.1"]]"#), "{second}");
     assert_eq!([heal.as_str(), &last], ["switch: heal cut"; 2]);
     assert_eq!(stage.chaos.summary().await.to_string(), "2 partitions, all confirmed");
 }
