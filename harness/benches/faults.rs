@@ -28,7 +28,7 @@ struct Args {
 }
 
 /// The nemeses that do nothing, or that need more than the reference KV as it is.
-const WITHOUT_FIGURES: [&str; 6] = ["none", "maintenance", "dns", "call", "upgrade", "restore"];
+const WITHOUT_FIGURES: [&str; 7] = ["none", "maintenance", "custom", "dns", "call", "upgrade", "restore"];
 
 fn main() -> ExitCode {
     let Args { nemeses: asked, squall, .. } = Args::parse();

@@ -1,7 +1,7 @@
 //! The registry of all nemeses, used by `-n`, `squall list nemeses` and `squall explain`.
 
 pub use crate::entry::{Entry, Named};
-use crate::kinds::operator::{restore, upgrade};
+use crate::kinds::operator::{custom, restore, upgrade};
 use crate::kinds::{
     call, clock, disk, dns, files, flags, kill, leader, maintenance, membership, none, packets, partition,
     pause, power, regions, replace, restart, term, throttle,
@@ -32,6 +32,7 @@ pub const BUILT_IN: &[Entry] = &[
     replace::ENTRY,
     membership::ENTRY,
     maintenance::ENTRY,
+    custom::ENTRY,
     dns::ENTRY,
     call::ENTRY,
     upgrade::ENTRY,

@@ -32,8 +32,8 @@ pub mod user_test;
 /// The trait for a system under test, and the built-in targets.
 pub mod target {
     pub use crate::interface::{
-        Backups, Change, Contents, Exemption, Facts, FailedStep, Gate, Moment, Published, Roster, Versions,
-        WayBack,
+        Backups, Change, Contents, CustomFaults, Exemption, Facts, FailedStep, Gate, Moment, Published,
+        Roster, Versions, WayBack,
     };
     pub use crate::interface::{
         BroughtUp, Endpoint, Flags, HuntHints, Maintenance, MaintenanceJob, Membership, Primaries,

@@ -28,8 +28,9 @@ pub(crate) async fn refuse(
     environment: &Environment,
     target: &dyn Target,
 ) -> Result<()> {
-    // A fault on the network affects a node regardless of who started the processes on it.
-    let Some((nemesis, _)) = faults.iter().find(|(_, effects)| !effects.is_on_network()) else {
+    // A fault on the network, or a step of the user's, affects a node regardless of who started the processes on it.
+    let is_on_processes = |effects: Effects| !effects.is_on_network() && effects != Effects::CUSTOM;
+    let Some((nemesis, _)) = faults.iter().find(|(_, effects)| is_on_processes(*effects)) else {
         return Ok(());
     };
     let began = Instant::now();

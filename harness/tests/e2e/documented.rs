@@ -9,7 +9,8 @@ const PAGE: &str = concat!(
     include_str!("../../docs/guide/RUNNING.md"),
     include_str!("../../docs/guide/HTTP-SQL.md"),
     include_str!("../../docs/guide/CONTAINERS.md"),
-    include_str!("../../docs/guide/OPERATIONS.md")
+    include_str!("../../docs/guide/OPERATIONS.md"),
+    include_str!("../../docs/reference/TARGET-FILE.md")
 );
 pub(crate) const SERVER: &str = include_str!("mydb/mydb.py");
 

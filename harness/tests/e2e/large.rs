@@ -127,7 +127,7 @@ fn twenty_five_maelstrom_nodes_serve_through_a_partition() {
 }
 
 /// The nemeses that need a stack, a second version, or a target file that describes them.
-const NEED_MORE: [&str; 5] = ["maintenance", "dns", "call", "upgrade", "restore"];
+const NEED_MORE: [&str; 6] = ["maintenance", "custom", "dns", "call", "upgrade", "restore"];
 
 /// Every other nemesis and every shape of partition, in the syntax of `-n`.
 fn every_fault() -> Vec<String> {

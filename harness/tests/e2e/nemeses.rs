@@ -41,7 +41,7 @@ fn takes_effect_in_some_run(nemesis: &str) {
 
 /// The nemeses that need more than the reference KV as it is, and have the tests below; `dns` needs a stack, and
 /// is in `images/lookups.rs`. Any new one is tested by default.
-const APART: [&str; 7] = ["none", "power", "upgrade", "maintenance", "restore", "call", "dns"];
+const APART: [&str; 8] = ["none", "power", "upgrade", "maintenance", "custom", "restore", "call", "dns"];
 
 #[test]
 fn every_nemesis_takes_effect_and_is_healed_and_the_store_stays_correct() {

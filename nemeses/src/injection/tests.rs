@@ -222,8 +222,8 @@ async fn every_nemesis_takes_nodes() {
         Ok(Some(Package::new(Own, setting.interval, Box::new(|_| Default::default()))))
     });
     let known = [registry::BUILT_IN, &[own]].concat();
-    // The last three need a target that describes them, and `call` takes a pattern of calls.
-    let others = ["none", "regions", "call", "maintenance", "upgrade", "restore"];
+    // The last four need a target that describes them, and `call` takes a pattern of calls.
+    let others = ["none", "regions", "call", "maintenance", "custom", "upgrade", "restore"];
     for entry in known.iter().filter(|entry| !others.contains(&entry.name)) {
         let plan = plan(&format!("{}@n2", entry.name), &known).await.unwrap();
         assert!(

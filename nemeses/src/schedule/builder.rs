@@ -274,16 +274,15 @@ impl<'a> Builder<'a> {
     }
 
     /// Adds a fault for every nemesis that suits the target and the cluster, except those that last a whole run.
-    /// `maintenance`, `upgrade`, `restore` and `dns` are left out, because a [`Setting`] does not say whether the
-    /// target supports them, and so is `call`, because a swarm cannot wait for a call.
+    /// `maintenance`, `custom`, `upgrade`, `restore` and `dns` are left out, because a [`Setting`] does not say whether
+    /// the target supports them, and so is `call`, because a swarm cannot wait for a call.
     pub(super) fn all(&mut self, interval: Duration) -> Vec<usize> {
         let mut faults = Vec::new();
         for entry in self.known {
             let spec = FaultSpec::new(entry.name, "");
             let comes_and_goes = entry.open_package(self.setting).is_some_and(|package| !package.lasts);
-            let needs_support =
-                entry.effects().intersects(Effects::MAINTAINS | Effects::UPGRADES | Effects::RESTORES)
-                    || entry.needs_stack();
+            let described = Effects::MAINTAINS | Effects::CUSTOM | Effects::UPGRADES | Effects::RESTORES;
+            let needs_support = entry.effects().intersects(described) || entry.needs_stack();
             if comes_and_goes
                 && !needs_support
                 && !spec.is_at_call()

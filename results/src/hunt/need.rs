@@ -59,7 +59,7 @@ impl Need {
         let on_files =
             Effects::LOSES_UNSYNCED | Effects::DAMAGES_FILES | Effects::FAILS_DISK | Effects::RESTORES;
         let others = Effects::SKEWS_CLOCKS | Effects::UPGRADES | Effects::MAINTAINS | Effects::UNDECLARED;
-        self.only_delays() || !self.effects.intersects(on_files | Effects::WIPES | others)
+        self.only_delays() || !self.effects.intersects(on_files | Effects::WIPES | Effects::CUSTOM | others)
     }
 
     /// Whether the fault is a kill that also discards unsynced data.

@@ -231,6 +231,11 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// The faults that the target describes itself, if it has any.
+    fn custom_faults(&self) -> Option<&dyn CustomFaults> {
+        None
+    }
+
     /// The capability to run several versions, if the target has it.
     fn versions(&self) -> Option<&dyn Versions> {
         None
@@ -263,6 +268,22 @@ pub trait Maintenance: Send + Sync {
 
     /// Prepares an operation on a node. The job borrows nothing, so that it can run while other faults are injected.
     fn run(&self, operation: &str, node: &Node) -> MaintenanceJob;
+}
+
+/// The capability to inject faults that only this system has, such as failpoints.
+#[async_trait]
+pub trait CustomFaults: Send + Sync {
+    /// The names of the faults.
+    fn names(&self) -> Vec<String>;
+
+    /// The node selector for a fault when the schedule gives none. `None` means one random node.
+    fn nodes_of(&self, name: &str) -> Option<&str>;
+
+    /// Begins a fault on a node.
+    async fn inject(&self, name: &str, node: &Node) -> anyhow::Result<()>;
+
+    /// Ends a fault on a node. Idempotent.
+    async fn undo(&self, name: &str, node: &Node) -> anyhow::Result<()>;
 }
 
 /// The capability to find the nodes that report themselves as leader.

@@ -1,8 +1,9 @@
 //! The work of an operator, as a target file describes it: maintenance, upgrades, changes of members and of settings,
-//! and backups.
+//! backups, and custom faults.
 
 mod backup;
 mod changes;
+mod custom;
 mod maintenance;
 mod members;
 mod outcomes;

@@ -23,7 +23,7 @@ struct Table {
 
 const STEP: (&str, &str) = ("step/keys.rs", "Keys");
 
-const TABLES: [Table; 19] = [
+const TABLES: [Table; 20] = [
     Table { title: "Top level", intro: "", header: "", schema: ("spec/mod.rs", "Spec") },
     Table {
         title: "`[[process]]`",
@@ -81,6 +81,12 @@ const TABLES: [Table; 19] = [
         intro: "See [Set-ups written for Antithesis](../guide/ANTITHESIS.md).",
         header: "[sdk]",
         schema: ("user_test/sdk/spec.rs", "SdkSpec"),
+    },
+    Table {
+        title: "`[custom.NAME]`",
+        intro: "See [Custom faults](TARGET-FILE.md#custom-faults).",
+        header: "[custom.a]",
+        schema: ("spec/procedures/custom.rs", "CustomFault"),
     },
     Table {
         title: "Operations",

@@ -21,7 +21,7 @@ use squall_history::DoubtName;
 use squall_history::Unknown;
 
 use self::hunt::{HuntSpec, Options};
-use self::procedures::{BackupSpec, FlagsSpec, MembersSpec, Operation, UpgradeSpec};
+use self::procedures::{BackupSpec, CustomFault, FlagsSpec, MembersSpec, Operation, UpgradeSpec};
 use self::process::{Process, includes};
 use self::promise::Promise;
 use crate::clients::drivers;
@@ -109,6 +109,9 @@ pub(crate) struct Spec {
     /// Steps that an operator runs on the live system, by name.
     #[serde(default)]
     pub(crate) maintenance: BTreeMap<String, Operation>,
+    /// [Faults of your own](TARGET-FILE.md#custom-faults), by name.
+    #[serde(default)]
+    pub(crate) custom: BTreeMap<String, CustomFault>,
     /// The versions of the system, and the steps of an upgrade.
     #[serde(default)]
     pub(crate) upgrade: UpgradeSpec,
@@ -391,6 +394,10 @@ impl Spec {
         }
         for name in self.maintenance.keys() {
             Operation::check_name(name).with_context(|| format!("maintenance.{name}"))?;
+        }
+        for (name, fault) in &self.custom {
+            let checked = Operation::check_name(name).and_then(|()| fault.check(&names));
+            checked.with_context(|| format!("custom.{name}"))?;
         }
         for (at, rule) in self.rule.iter().enumerate() {
             ensure!(

@@ -11,12 +11,13 @@ use crate::step::places::ALL;
 pub(crate) const NAMES: [&str; 6] = ["node", "ip", "id", "cluster", "data", "folder"];
 
 /// The tables that hold steps.
-const WITH_STEPS: [&str; 12] = [
+const WITH_STEPS: [&str; 13] = [
     "ready",
     "primaries",
     "settled",
     "process",
     "maintenance",
+    "custom",
     "setup",
     "members",
     "upgrade",
@@ -108,7 +109,7 @@ fn is_filled(name: &str, key: &str) -> bool {
     let (is_each, is_option) = (name.starts_with("each."), !ALL.contains(&name));
     let is_step = ["members.", "upgrade.", "flags.", "backup."].iter().any(|table| key.starts_with(table));
     let is_in_scope = match name.split_once('.').filter(|_| !is_option) {
-        Some(("run", _)) => is_step || key.starts_with("maintenance."),
+        Some(("run", _)) => is_step || key.starts_with("maintenance.") || key.starts_with("custom."),
         Some(("step" | "node", _)) => is_step,
         Some(("member", _)) => ["add", "joined", "remove", "move-leader"]
             .iter()

@@ -59,6 +59,8 @@ bitflags::bitflags! {
         const UPGRADES = 1 << 21;
         /// Takes a backup, and rebuilds the cluster from it.
         const RESTORES = 1 << 22;
+        /// Runs a step of the target file, which may hinder the node until it is undone. It excuses no crash.
+        const CUSTOM = 1 << 23;
     }
 }
 
@@ -90,7 +92,7 @@ impl Effects {
     /// Whether the fault keeps hindering its nodes after it was injected, until it is healed.
     pub fn hinders_until_healed(self) -> bool {
         let on_processes = Effects::KEEPS_DOWN | Effects::PAUSES | Effects::SLOWS | Effects::LIMITS_MEMORY;
-        let others = Effects::UNDECLARED | Effects::FAILS_DISK | Effects::DAMAGES_FILES;
+        let others = Effects::UNDECLARED | Effects::CUSTOM | Effects::FAILS_DISK | Effects::DAMAGES_FILES;
         !self.contains(Effects::BACKGROUND)
             && (self.is_on_network() || self.intersects(on_processes | others))
     }

@@ -7,7 +7,7 @@ use crate::text::count;
 use crate::{Effects, Effects as E};
 
 /// Each kind of fault: its name, the operation that injects it, the noun by which it is counted, and its effects.
-const KINDS: [(&str, &str, &str, &[Effects]); 26] = [
+const KINDS: [(&str, &str, &str, &[Effects]); 27] = [
     ("partition", "start-partition", "partition", &[E::CUTS_NETWORK]),
     ("packets", "start-packets", "packet fault", &[E::DEGRADES_NETWORK]),
     ("regions", "start-regions", "region map", &[E::DEGRADES_NETWORK, E::BACKGROUND]),
@@ -31,6 +31,7 @@ const KINDS: [(&str, &str, &str, &[Effects]); 26] = [
     ("upgrade", "upgrade", "upgrade", &[E::UPGRADES, E::RESTARTS, E::GRACEFUL]),
     ("restore", "restore", "restore", &[E::RESTORES, E::RESTARTS, E::GRACEFUL]),
     ("maintenance", "start-maintenance", "maintenance operation", &[E::MAINTAINS]),
+    ("custom", "start-custom", "custom fault", &[E::CUSTOM]),
     ("call", "start-call", "failed call", &[E::CUTS_NETWORK, E::DELAYS_CALL]),
     ("dns", "start-dns", "DNS fault", &[E::DEGRADES_NETWORK]),
     ("hold", "start-hold", "delayed call", &[E::DELAYS_CALL]),
@@ -38,7 +39,7 @@ const KINDS: [(&str, &str, &str, &[Effects]); 26] = [
 
 /// The classes by which a finding names its faults: the name, its wording in a title, and the effects that put a
 /// built-in fault in the class. The first class that fits counts. Stored hunts and known findings hold these names.
-const CLASSES: [(&str, &str, Effects); 14] = [
+const CLASSES: [(&str, &str, Effects); 15] = [
     ("network", "a network fault", E::CUTS_NETWORK.union(E::DEGRADES_NETWORK)),
     ("membership", "a membership change", E::CHANGES_MEMBERS),
     ("upgrade", "an upgrade", E::UPGRADES),
@@ -53,6 +54,7 @@ const CLASSES: [(&str, &str, Effects); 14] = [
     ("maintenance", "a maintenance operation", E::MAINTAINS),
     ("hold", "a delayed call", E::DELAYS_CALL),
     ("leader", "a leadership transfer", E::MOVES_LEADER),
+    ("custom", "a custom fault", E::CUSTOM),
 ];
 
 /// The words that mark a setting of a disk or packet fault as a delay.

@@ -21,6 +21,8 @@ pub(super) struct FaultMethod {
     /// Whether the fault affects the system's processes, and (`ends`) whether it terminates them.
     pub(super) on_processes: bool,
     pub(super) ends: bool,
+    /// Whether the fault is a step of the target file, which needs no agent.
+    pub(super) is_step: bool,
     /// Whether Chaos Mesh can inject the fault.
     pub(super) by_mesh: bool,
     /// How the fault is injected and how it is healed. `{pids}`, `{start}` and `{stop}` are placeholders for the
@@ -33,7 +35,7 @@ pub(super) struct FaultMethod {
 type Method = (&'static [Effects], &'static str, &'static str, &'static str);
 
 /// The faults that a running cluster supports: the built-in ones that have exactly one of these lists of effects.
-const METHODS: [Method; 10] = [
+const METHODS: [Method; 11] = [
     (
         &[Effects::CUTS_NETWORK],
         "cut nodes off from each other",
@@ -54,6 +56,12 @@ const METHODS: [Method; 10] = [
     (&[Effects::KILL], "kill the system and start it again", KILLED, "{start}"),
     (&[Effects::RESTARTS], "kill the system and start it again", KILLED, "{start}"),
     (&[Effects::KILL, Effects::GRACEFUL], "stop the system and start it again", "{stop}", "{start}"),
+    (
+        &[Effects::CUSTOM],
+        "inject the faults of your file",
+        "the step `inject` of a [custom.NAME]",
+        "its step `undo`",
+    ),
 ];
 
 const QUEUED: &str =
@@ -70,7 +78,8 @@ static ACTS: LazyLock<Vec<FaultMethod>> = LazyLock::new(|| {
             move |entry| FaultMethod {
                 kind: entry.name,
                 brief,
-                on_processes: !effects.is_on_network(),
+                on_processes: !effects.is_on_network() && effects != Effects::CUSTOM,
+                is_step: effects == Effects::CUSTOM,
                 ends: effects.contains(Effects::RESTARTS),
                 by_mesh: effects.is_on_network() && !effects.contains(Effects::BACKGROUND),
                 done,

@@ -206,7 +206,7 @@ impl Running {
 
     /// How the nodes are reached, if any fault of the run needs an agent.
     pub(crate) fn access(&self) -> Option<&Access> {
-        self.access.as_ref().filter(|_| self.acts.iter().any(|act| !self.is_by_mesh(act)))
+        self.access.as_ref().filter(|_| self.acts.iter().any(|act| !act.is_step && !self.is_by_mesh(act)))
     }
 
     /// Whether Chaos Mesh injects this fault.
@@ -260,7 +260,7 @@ impl Running {
             let refusal = refusal.expect_err("the table and the methods of faults agree");
             return Err(format!("{refusal}; it supports {}", acts::names().join(", ")));
         };
-        if self.shares_network && !act.on_processes {
+        if self.shares_network && !act.on_processes && !act.is_step {
             return Err(format!(
                 "{kind} needs nodes with networks of their own, such as containers, but these share this machine's \
                  network: they support {}",
@@ -273,6 +273,9 @@ impl Running {
                 None => format!("add --allow {kind}, or allow = [\"{kind}\"] to [running] in a file"),
             };
             return Err(format!("{kind} is not allowed on this cluster: {how}"));
+        }
+        if act.is_step {
+            return Ok(act);
         }
         if self.access.is_none() && !self.is_by_mesh(act) {
             return Err(format!(

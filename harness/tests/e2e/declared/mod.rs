@@ -1,5 +1,6 @@
-//! Target files that need no client program: HTTP requests, SQL statements and set-up steps.
+//! Target files that need no client program: HTTP requests, SQL statements, set-up steps and faults.
 
+mod custom;
 mod http;
 mod setup;
 mod sql;

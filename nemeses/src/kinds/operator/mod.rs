@@ -1,5 +1,6 @@
-//! The faults that follow an operator's procedures: upgrades, changes of members, and restores from a backup.
+//! The faults that follow an operator's procedures: upgrades, changes of members, restores, and custom faults.
 
+pub(crate) mod custom;
 pub(crate) mod members;
 pub(crate) mod restore;
 pub(crate) mod upgrade;

@@ -22,11 +22,12 @@ use crate::spec::shipped;
 use crate::spec::{Choice, Spec};
 
 /// The tables of a target file that `x-squall` may have.
-const TABLES: [&str; 19] = [
+const TABLES: [&str; 20] = [
     "accept",
     "backup",
     "client",
     "crashes",
+    "custom",
     "flags",
     "hunt",
     "load",

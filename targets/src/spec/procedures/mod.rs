@@ -1,6 +1,7 @@
 //! The tables of a target file that describe an operator's work.
 
 mod backup;
+mod custom;
 mod flags;
 mod members;
 mod steps;
@@ -9,6 +10,7 @@ mod upgrade;
 use anyhow::Result;
 
 pub(crate) use self::backup::BackupSpec;
+pub(crate) use self::custom::CustomFault;
 pub(crate) use self::flags::{Flag, FlagsSpec, VARIABLE};
 pub(crate) use self::members::{MEMBERS, MembersSpec};
 pub(crate) use self::steps::{Operation, Place, Steps};

@@ -32,7 +32,7 @@ fn step<'de, D: Deserializer<'de>>(rest: D) -> Result<Step, D::Error> {
 }
 
 impl Operation {
-    /// Validates the name of a maintenance operation.
+    /// Validates the name of a maintenance operation or of a custom fault.
     pub(crate) fn check_name(name: &str) -> Result<()> {
         // The name must not end with a digit, because `maintenance:n1`, like `maintenance:all`, selects nodes.
         let is_word = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));

@@ -12,8 +12,8 @@ use super::FileTarget;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::deployment::Deployment;
 use crate::interface::{
-    Backups, Change, EVENTUALLY_WITHIN, Facts, Flags, HuntHints, Maintenance, Primaries, Roster, RunContext,
-    Settling, Target, Transfer, Versions,
+    Backups, Change, CustomFaults, EVENTUALLY_WITHIN, Facts, Flags, HuntHints, Maintenance, Primaries,
+    Roster, RunContext, Settling, Target, Transfer, Versions,
 };
 use crate::step::Step;
 use crate::user_test::{Declared, outside};
@@ -181,6 +181,10 @@ impl Target for FileTarget {
 
     fn maintenance(&self) -> Option<&dyn Maintenance> {
         (!self.spec().maintenance.is_empty()).then_some(&self.operator)
+    }
+
+    fn custom_faults(&self) -> Option<&dyn CustomFaults> {
+        (!self.spec().custom.is_empty()).then_some(&self.operator)
     }
 
     fn doubts(&self) -> Vec<Doubt> {

@@ -22,8 +22,8 @@ use self::following::Following;
 use crate::agent::Spawn;
 use crate::cluster::{Cluster, CrashRules, NodeHandle};
 use crate::interface::{
-    Backups, Endpoint, Facts, Flags, HuntHints, Maintenance, Membership, Primaries, Roster, RunContext,
-    Settling, Target, Transfer, Versions,
+    Backups, CustomFaults, Endpoint, Facts, Flags, HuntHints, Maintenance, Membership, Primaries, Roster,
+    RunContext, Settling, Target, Transfer, Versions,
 };
 pub use crate::spec::running::Spec;
 use crate::user_test::Declared;
@@ -369,6 +369,10 @@ impl Target for Running {
 
     fn maintenance(&self) -> Option<&dyn Maintenance> {
         None
+    }
+
+    fn custom_faults(&self) -> Option<&dyn CustomFaults> {
+        self.target.custom_faults()
     }
 
     fn versions(&self) -> Option<&dyn Versions> {
