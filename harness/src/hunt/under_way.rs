@@ -93,7 +93,7 @@ mod tests {
         let hunt = tally.stored.hunt.clone();
         fs::create_dir(hunt.schedules_dir()).unwrap();
         let [killed, ended, healing, invalid] = [1, 2, 3, 4].map(|seed| {
-            begin(&hunt, &seed_hex(seed), "absences");
+            begin(&hunt, &seed_hex(seed), "dense faults");
             let schedule = hunt.schedules_dir().join(format!("{}.toml", seed_hex(seed)));
             fs::write(&schedule, "").unwrap();
             let config = RunConfig { seed, started: Timestamp::now(), ..RunConfig::default() };
@@ -112,7 +112,7 @@ mod tests {
         let stored = Hunt::load(&hunt.dir).unwrap();
         assert_eq!(stored.runs.iter().map(|run| run.id.as_str()).collect::<Vec<_>>(), [invalid.0.id()]);
         assert_eq!(stored.headline(&stored.findings()), "1 new finding");
-        assert_eq!(stored.runs[0].strategy, "absences");
+        assert_eq!(stored.runs[0].strategy, "dense faults");
         let exist =
             [killed, ended, healing, invalid].map(|(run, schedule)| [run.dir().exists(), schedule.exists()]);
         assert_eq!(exist, [[false; 2], [true; 2], [true; 2], [true; 2]]);

@@ -54,8 +54,8 @@ mod tests {
             cause
         });
         let mut turns = ExtraTurns::after([&old].into_iter());
-        turns.learn("absences", &[old]);
+        turns.learn("dense faults", &[old]);
         turns.learn("scenarios", &[new]);
-        assert!(!turns.take("absences") && turns.take("scenarios"));
+        assert!(!turns.take("dense faults") && turns.take("scenarios"));
     }
 }

@@ -19,7 +19,7 @@ const AT_ONCE: Duration = Duration::from_millis(200);
 
 /// The fault interval as a multiple of the failover time: the new leader needs time to accept writes, and elections
 /// vary.
-const FAILOVERS: f64 = 1.5;
+pub(crate) const FAILOVERS: f64 = 1.5;
 
 /// The time of a failover, as far as it is known.
 #[derive(Clone, Debug, PartialEq)]

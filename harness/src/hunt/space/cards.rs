@@ -77,6 +77,16 @@ impl Card {
         self.effects.contains(Effects::FAILS_DISK) && !self.setting.starts_with("slow")
     }
 
+    /// Whether the fault asks the leader to hand over, and lets other faults go on meanwhile.
+    pub(crate) fn only_asks_for_handover(&self) -> bool {
+        self.effects.contains(Effects::MOVES_LEADER) && self.setting == "ask"
+    }
+
+    /// Whether the fault removes members, and leaves their data alone.
+    pub(crate) fn only_changes_members(&self) -> bool {
+        self.effects - Effects::MAY_EXIT == Effects::CHANGES_MEMBERS
+    }
+
     /// Whether the fault may join a run with these others. Only one kind in a run may destroy a replica.
     pub(crate) fn goes_with(&self, others: &[Card]) -> bool {
         !self.may_lose_a_copy()

@@ -4,7 +4,7 @@
 //! To *deal* is to choose in turn, so that every item gets its share ([`dealer`]). A *card* is a fault that can be
 //! chosen this way, with its setting and its target nodes.
 
-mod calibration;
+pub(super) mod calibration;
 pub(super) mod cards;
 pub(super) mod clients;
 pub(super) mod dealer;

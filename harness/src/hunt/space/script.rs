@@ -32,6 +32,8 @@ pub(crate) struct Step {
     pub(crate) lasts: Option<f64>,
     /// The event that the step waits for.
     pub(crate) when: Option<Trigger>,
+    /// The time from that event to the faults.
+    pub(crate) delay: f64,
     /// How long the call at a crash point is held.
     pub(crate) hold: Option<f64>,
     /// The interval at which the step repeats, and how often it comes at most.
@@ -53,6 +55,7 @@ impl Step {
         StepSpec {
             at: time(self.at),
             when: self.when.clone(),
+            delay: if self.delay > 0.0 { time(self.delay) } else { Duration::ZERO },
             faults: self.faults.clone(),
             lasts: self.lasts.map(time),
             hold: self.hold.map(time),

@@ -1,12 +1,11 @@
 //! The strategies of a hunt. Each draws one kind of run, and has its share, its ranges and its state in one file.
 
-mod absences;
 mod calls;
 mod commits;
 mod damage;
+mod dense;
 mod full_load;
 mod given;
-mod interruptions;
 mod maintenance;
 mod outages;
 mod pairs;
@@ -93,9 +92,8 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
     }
     vec![
         Box::new(scenarios::Scenarios),
-        Box::new(interruptions::Interruptions),
+        Box::new(dense::Dense),
         Box::new(pairs::Pairs),
-        Box::new(absences::Absences),
         Box::new(damage::DamagedFiles),
         Box::new(maintenance::Maintenance),
         Box::new(single_node::OnSingleNode),

@@ -116,8 +116,8 @@ async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
     let fake = FakeHunt::new(&[]);
     let hunt = fake.until(90).await.unwrap();
     assert_eq!((hunt.header.state, hunt.header.elapsed_s, findings(&hunt).len()), (State::Finished, 90.0, 0));
-    let expected = "absences,calibration,crash points,damaged files,full load,interruptions,pairs of faults,\
-                    scenarios,single node";
+    let expected =
+        "calibration,crash points,damaged files,dense faults,full load,pairs of faults,scenarios,single node";
     assert_eq!(strategies(&hunt), expected.split(',').collect());
     assert!(hunt.runs.iter().all(|run| run.cpu_s == Some(0.25) && hunt.kept(run).is_none()));
     assert_eq!(hunt.schedules_dir().read_dir().unwrap().count(), 0);
@@ -164,7 +164,7 @@ async fn a_system_that_is_slow_after_one_kind_of_fault_has_no_finding() {
 async fn a_fault_after_which_the_symptom_passes_is_not_named_as_the_cause() {
     let passing = vec![Bug { needs: &["partition"], ..STALE }];
     let fake = FakeHunt { waits: true, passing, keep_going: true, clean_runs: 8, ..FakeHunt::new(&[STALE]) };
-    assert_eq!(findings(&fake.until(240).await.unwrap()), ["stale-read: clock network"]);
+    assert_eq!(findings(&fake.until(480).await.unwrap()), ["stale-read: clock network"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -247,10 +247,10 @@ async fn selected_strategies_draw_all_runs_or_are_refused() {
             .until(20)
             .await
     };
-    let hunt = with("absences,single-node").await.unwrap();
-    assert_eq!(strategies(&hunt), ["absences", "calibration", "single node"].into());
+    let hunt = with("dense-faults,single-node").await.unwrap();
+    assert_eq!(strategies(&hunt), ["calibration", "dense faults", "single node"].into());
     for (names, expected) in
-        [("absence", "did you mean `absences`?"), ("single-calls", "no run of single calls suits")]
+        [("dense-fault", "did you mean `dense-faults`?"), ("single-calls", "no run of single calls suits")]
     {
         let error = with(names).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
-use squall_nemeses::{Effects, FaultSpec, ScheduleSpec, Setting};
+use squall_nemeses::{Effects, FaultSpec, Repeat, ScheduleSpec, Setting, StepSpec};
 use squall_results::Store;
 
 use super::*;
@@ -97,8 +97,9 @@ fn a_hunt_with_versions_upgrades_in_most_runs_and_uses_every_procedure() {
 #[test]
 fn two_hundred_runs_have_every_kind_of_fault_and_of_run() {
     let runs = runs("", &[], &[], 0, 200);
-    let dealt =
-        |name: &&str| !["none", "regions", "maintenance", "dns", "call", "upgrade", "restore"].contains(name);
+    let dealt = |name: &&str| {
+        !["none", "regions", "maintenance", "custom", "dns", "call", "upgrade", "restore"].contains(name)
+    };
     let all: BTreeSet<&str> =
         squall_nemeses::registry::BUILT_IN.iter().map(|entry| entry.name).filter(dealt).collect();
     assert_eq!(kinds(&runs), all);
@@ -179,6 +180,31 @@ fn no_run_has_two_kinds_of_fault_that_may_destroy_a_replica() {
         let losing = kinds.filter(|kind| ["files", "disk", "replace", "membership"].contains(kind));
         assert!(losing.collect::<BTreeSet<_>>().len() <= 1, "{}", run.schedule);
     }
+}
+
+#[test]
+fn dense_runs_overlap_their_faults_return_to_a_node_and_never_wait() {
+    let runs = runs("", &[], &[], 0, 150);
+    let dense =
+        runs.iter().filter(|run| run.parsed.phases.len() == 1 && run.parsed.repeat == Repeat::Forever);
+    let dense = Vec::from_iter(dense.map(|run| &run.parsed.phases[0].injections.steps));
+    assert!(dense.len() > 30, "{}", dense.len());
+    let overlaps = |steps: &[StepSpec], kind: &str| {
+        let timed = steps.iter().filter(|step| step.when.is_none() && step.faults[0].kind() == kind);
+        timed
+            .clone()
+            .any(|one| timed.clone().any(|other| one.at < other.at && other.at < one.at + one.lasts.unwrap()))
+    };
+    for kind in ["partition", "kill", "power"] {
+        assert!(dense.iter().any(|steps| overlaps(steps, kind)), "{kind}");
+    }
+    let steps = dense.iter().copied().flatten();
+    assert!(steps.clone().any(|step| step.when.is_some() && !step.delay.is_zero()));
+    let lengths = BTreeSet::from_iter(steps.filter_map(|step| step.lasts));
+    assert!(*lengths.last().unwrap() > 100 * *lengths.first().unwrap());
+    let subsets =
+        dense.iter().map(|steps| BTreeSet::from_iter(steps.iter().map(|step| step.faults[0].kind())));
+    assert!(BTreeSet::from_iter(subsets).len() > 15);
 }
 
 #[test]
@@ -304,22 +330,22 @@ fn only_a_new_anomaly_earns_extra_turns_which_come_one_at_a_time() {
     space.single_node = SingleNode::Works;
     let (mut planner, rng) = (Planner::new(space, &[]).unwrap(), &mut ChaCha8Rng::seed_from_u64(1));
     // The first pass through the scenarios comes before extra turns.
-    while planner.draw(rng).unwrap().unwrap().0 != "absences" {}
+    while planner.draw(rng).unwrap().unwrap().0 != "damaged files" {}
     planner.active.clear();
-    let mut absences_of_eight = |anomaly: &str, do_runs_end: bool| {
+    let mut damage_of_eight = |anomaly: &str, do_runs_end: bool| {
         let mut cause = squall_results::hunt::Cause::default();
         cause.signature.anomaly = anomaly.to_owned();
-        planner.extra_turns.learn("absences", &[cause]);
-        let is_absence = |_: &usize| {
+        planner.extra_turns.learn("damaged files", &[cause]);
+        let is_damage = |_: &usize| {
             let (strategy, _) = planner.draw(rng).unwrap().unwrap();
             planner.active.retain(|_, _| !do_runs_end);
-            strategy == "absences"
+            strategy == "damaged files"
         };
-        (0..8).filter(is_absence).count()
+        (0..8).filter(is_damage).count()
     };
-    assert_eq!(absences_of_eight("crash", true), 8);
-    assert!(absences_of_eight("crash", true) <= 2);
-    assert!((1..=3).contains(&absences_of_eight("lost-write", false)));
+    assert_eq!(damage_of_eight("crash", true), 8);
+    assert!(damage_of_eight("crash", true) <= 2);
+    assert!((1..=3).contains(&damage_of_eight("lost-write", false)));
 }
 
 #[test]

@@ -59,7 +59,8 @@ fn regions(runs: &[Planned]) -> BTreeMap<&'static str, usize> {
                     && one.at < other.end
             })
         };
-        let is_leader = |fault: &Timed| [":n1", "@n1"].iter().any(|leader| fault.text.ends_with(leader));
+        let is_leader =
+            |fault: &Timed| [":n1", "@n1", "primaries"].iter().any(|leader| fault.text.ends_with(leader));
         let is_partial = |fault: &Timed| ["full", "=1%", "=3%"].iter().any(|it| fault.text.contains(it));
         let entered = [
             ("any", true),

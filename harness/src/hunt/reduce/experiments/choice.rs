@@ -13,6 +13,9 @@ pub(super) const GIVE_UP: usize = 16;
 /// The most clean trials that `shrink` spends on a test that says nothing about the cause.
 const CLEAN_MAX: usize = 30;
 
+/// A phase with more faults than this is halved before single faults are left out.
+const CROWDED: usize = 6;
+
 /// A test is not tried again after this many trials that ended without an answer.
 const VOID_MAX: usize = 3;
 
@@ -51,11 +54,7 @@ impl Experiments {
             let has_loss = classes.iter().any(Need::is_more_than_a_kill);
             self.only(&of_faults(&|_, need, _| is_guessed(need)), |_, part| has_loss || *part != Part::Loss)
         }));
-        let waiting = Vec::from_iter(self.waiting());
-        let (earlier, later) = waiting.split_at(waiting.len() / 2);
-        if !earlier.is_empty() {
-            tests.extend([later, earlier].map(|half| of_faults(&|at, _, _| half.contains(&at))));
-        }
+        tests.extend(self.halves().iter().map(|half| of_faults(&|at, _, _| half.contains(&at))));
         tests.extend(
             self.phases(&self.best).into_iter().rev().map(|kept| of_faults(&|_, _, phase| phase == kept)),
         );
@@ -65,6 +64,22 @@ impl Experiments {
         tests.extend(points.map(|&point| self.only(&self.best, |at, part| at == point || !is_pause(part))));
         tests.retain(|test| *test != self.best);
         tests
+    }
+
+    /// The halves of the faults that wait for calls, or else of a single phase with many faults. Neighbours in such a
+    /// phase may need each other, so its middle half counts too.
+    fn halves(&self) -> Vec<Vec<usize>> {
+        let is_crowded = !self.waits() && self.phases(&self.best).len() == 1 && self.fault_count() > CROWDED;
+        let faults = match is_crowded {
+            true => Vec::from_iter(self.faults(&self.best).map(|(at, _)| at)),
+            false => Vec::from_iter(self.waiting()),
+        };
+        let (earlier, later) = faults.split_at(faults.len() / 2);
+        if earlier.is_empty() {
+            return Vec::new();
+        }
+        let middle = is_crowded.then(|| &faults[earlier.len() / 2..][..later.len()]);
+        [later, earlier].into_iter().chain(middle).map(<[usize]>::to_vec).collect()
     }
 
     /// The tests that deserve more trials, each with its weight and its number of trials.

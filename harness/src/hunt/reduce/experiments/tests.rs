@@ -53,6 +53,15 @@ fn classes(reduced: &Experiments) -> String {
 }
 
 #[test]
+fn a_phase_of_forty_faults_comes_down_to_a_few_around_the_two_that_matter() {
+    let faults = "partition kill pause partition kill ".repeat(8);
+    for (seed, needed) in (0..).zip([[0, 1], [18, 21], [31, 33], [38, 39]]) {
+        let reduced = reduce(&faults, "pause", &needed, 0.8, seed);
+        assert!(reduced.is_established() && reduced.fault_count() <= 5, "{needed:?}: {:?}", reduced.best);
+    }
+}
+
+#[test]
 fn a_hit_that_is_taken_back_leaves_the_smallest_test_to_the_other_hits() {
     let parts = parts("partition clock pause");
     let all = (0..parts.len()).collect();
