@@ -16,6 +16,8 @@ const HARNESS: &str = env!("CARGO_MANIFEST_DIR");
 pub(crate) struct Bug {
     pub(crate) name: String,
     pub(crate) set: String,
+    /// Whether its patch says that it needs two or more faults.
+    pub(crate) is_hard: bool,
     /// Its place in the set.
     nth: usize,
     source: Source,
@@ -30,6 +32,7 @@ enum Source {
 
 pub(crate) fn bugs(set: &str) -> Vec<Bug> {
     let read = |file: &str| read_to_string(format!("{HARNESS}/{file}")).expect("a known set");
+    let mut hard = Vec::new();
     let bugs = match set {
         "built-in" => {
             let lasting = BUGS.iter().filter(|bug| !bug.ends_with_its_fault());
@@ -46,6 +49,8 @@ pub(crate) fn bugs(set: &str) -> Vec<Bug> {
         }
         _ => {
             let patch = read(&format!("benches/{set}.patch"));
+            let listed = patch.lines().find_map(|line| line.strip_prefix("+// hard: ")).unwrap_or_default();
+            hard.extend(listed.split(',').map(str::to_owned));
             let names = patch.split("unseen::on(\"").skip(1).filter_map(|rest| rest.split('"').next());
             let mut build = Command::new(format!("{HARNESS}/benches/patched-refkv.sh"));
             let built = build.arg(set).stderr(Stdio::inherit()).output().expect("bash");
@@ -56,7 +61,13 @@ pub(crate) fn bugs(set: &str) -> Vec<Bug> {
     };
     bugs.into_iter()
         .enumerate()
-        .map(|(nth, (name, source))| Bug { name, set: set.to_owned(), nth, source })
+        .map(|(nth, (name, source))| Bug {
+            is_hard: hard.contains(&name),
+            name,
+            set: set.to_owned(),
+            nth,
+            source,
+        })
         .collect()
 }
 
@@ -71,11 +82,11 @@ pub(crate) struct Hunter<'a> {
 }
 
 /// A command that has ended.
-struct Ended {
-    runs: Vec<HuntRun>,
+pub(crate) struct Ended {
+    pub(crate) runs: Vec<HuntRun>,
     /// The rows of `suite known-bugs`.
     rows: Vec<TestRecord>,
-    cpu_s: f64,
+    pub(crate) cpu_s: f64,
 }
 
 impl<'a> Hunter<'a> {
@@ -109,6 +120,18 @@ impl<'a> Hunter<'a> {
         });
         runs.truncate(found.map_or(usize::MAX, |at| at + 1));
         Some(Attempt { bug, way: self.way, seed, is_found: found.is_some(), runs, cpu_s })
+    }
+
+    /// One hunt that goes on after findings, with all these bugs of one patch.
+    pub(crate) fn together(&self, bugs: &[&Bug], seed: u32) -> Ended {
+        let Some(Source::Patch { programs }) = bugs.first().map(|bug| &bug.source) else {
+            panic!("--together needs a patch that lists its hard bugs")
+        };
+        let names = Vec::from_iter(bugs.iter().map(|bug| bug.name.as_str())).join(",");
+        self.hunt(
+            &["-o", &format!("programs={programs}"), "--keep-going", "--seed", &seed.to_string()],
+            &names,
+        )
     }
 
     /// Whether a run has an anomaly that a hunt of the correct server lacks, or shows only after other faults.
@@ -168,7 +191,7 @@ impl<'a> Hunter<'a> {
             .arg(folder.path());
         command.args(separator).arg("--trials=0").args(match self.way {
             "hunt" => None,
-            "swarm" => Some("--nemesis=swarm".to_owned()),
+            "swarm" => Some(format!("--schedule={HARNESS}/benches/swarm.toml")),
             "deterministic" => Some("--deterministic".to_owned()),
             strategy => Some(format!("--strategies={strategy}")),
         });
