@@ -164,16 +164,16 @@ impl Run<'_, '_> {
         faults.retain(|fault| space.allows(self.nodes, fault));
         faults.retain(|fault| space.has_leader() || fault.nodes() != Some(Primaries.into()));
         let mut at = self.failover.min(1.0) + spacing * self.time(LONGEST) / 2.0;
-        while at + 0.01 < self.length
-            && let Some(fault) = faults.choose(self.turn.rng)
-        {
+        while let Some(fault) = faults.choose(self.turn.rng) {
+            at = self.next_chance(fault, at);
+            if at + 0.01 >= self.length {
+                break;
+            }
             // Nothing happens while a majority is down.
             let is_wide = [Majority, All].map(|nodes| Some(nodes.into())).contains(&fault.nodes());
             let is_outage = is_wide && self.effects_of(fault).intersects(AWAY);
-            let mut end = at + self.time(if is_outage { 0.5 } else { LONGEST });
-            if self.effects_of(fault).contains(Effects::CHANGES_MEMBERS) {
-                end = self.next_calm(end);
-            }
+            let lasts = self.time(if is_outage { 0.5 } else { LONGEST });
+            let end = self.next_chance(fault, at + lasts);
             self.steps.push(Step::new(at, end - at, fault.clone()));
             at = end + spacing * self.time(LONGEST);
         }
@@ -183,15 +183,16 @@ impl Run<'_, '_> {
         self.turn.space.cards[&self.nodes].effects_of(fault)
     }
 
-    /// The first time from `from` on at which no node is away. A node cannot join without a majority, and no other
-    /// fault is healed while it tries.
-    fn next_calm(&self, mut from: f64) -> f64 {
+    /// The first time from `from` on at which the fault can begin or end. A change of members waits for a leader and
+    /// holds up all other faults meanwhile, so no node may have been away for a failover.
+    fn next_chance(&self, fault: &FaultSpec, mut from: f64) -> f64 {
+        if !self.effects_of(fault).contains(Effects::CHANGES_MEMBERS) {
+            return from;
+        }
         let away = self.steps.iter().filter(|step| self.effects_of(&step.faults[0]).intersects(AWAY));
-        let margin = self.failover / 4.0;
-        while let Some(step) =
-            away.clone().find(|step| step.at - margin <= from && from < step.end() + margin)
-        {
-            from = step.end() + margin;
+        let is_in_the_way = |step: &Step, time: f64| (step.at..step.end() + self.failover).contains(&time);
+        while let Some(step) = away.clone().find(|step| is_in_the_way(step, from)) {
+            from = step.end() + self.failover;
         }
         from
     }
