@@ -8,12 +8,13 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use squall_nemeses::NodeChoice::{self, All, Majority, Minority, One, Primaries};
-use squall_nemeses::{Aim, Effects, FaultSpec, Place, Repeat, ScheduleSpec, Trigger};
+use squall_nemeses::{Aim, Effects, FaultSpec, Place, Repeat, ScheduleSpec, Symptom, Trigger};
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
 use crate::hunt::space::calibration::FAILOVERS;
 use crate::hunt::space::cards::Card;
+use crate::hunt::space::clients::SET_READS;
 use crate::hunt::space::outline::{Faults, Outline};
 use crate::hunt::space::script::{Script, Step, name_of};
 
@@ -24,6 +25,9 @@ const LONGEST: f64 = 6.0;
 /// The length of a run in failovers, and in seconds at most, unless a few failovers take longer.
 const RUN_FAILOVERS: f64 = 24.0;
 const RUN_MAX: f64 = 30.0;
+
+/// The workloads, with their weights. A register mostly overwrites the evidence of a loss before anyone reads it.
+const WORKLOADS: [(&str, f64); 3] = [("append", 3.0), (SET_READS, 2.0), ("register", 1.0)];
 
 /// The effects with which a node is away for exactly as long as the fault lasts.
 const AWAY: Effects = Effects::CUTS_NETWORK.union(Effects::PAUSES).union(Effects::KEEPS_DOWN);
@@ -80,7 +84,7 @@ impl Strategy for Dense {
         let outline = turn.outline(turn.nodes);
         let failover = outline.interval.as_secs_f64() / FAILOVERS;
         let length = (RUN_FAILOVERS * failover).min(RUN_MAX).max(outline.time_limit.as_secs_f64()).round();
-        let workload = turn.workload_for_rounds();
+        let workload = turn.workload("workloads under dense faults", &WORKLOADS);
         let mut run =
             Run { turn, nodes: outline.nodes, failover, length, cards: Vec::new(), steps: Vec::new() };
         run.draw_lanes();
@@ -94,7 +98,8 @@ impl Strategy for Dense {
         let round = Script { name, steps, length: Some(length), ..Script::default() }.round();
         let schedule = ScheduleSpec { repeat: Repeat::Forever, ..ScheduleSpec::of_phases(vec![round]) };
         let time_limit = Duration::from_secs_f64(length);
-        Some(Outline { faults: Faults::Written(schedule), cards, time_limit, workload, ..outline })
+        let symptom = Some(Symptom::LostWrite);
+        Some(Outline { faults: Faults::Written(schedule), cards, time_limit, workload, symptom, ..outline })
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
@@ -131,7 +136,7 @@ impl Run<'_, '_> {
             self.lane(faults.collect(), spacing);
         }
         // A delay makes each step of a protocol long enough to be interrupted, so it has hardly any gaps.
-        if self.turn.rng.random_bool(0.5) {
+        if self.turn.rng.random_bool(0.7) {
             let delays = self.delays();
             self.lane(delays, 0.05);
         }

@@ -27,7 +27,6 @@ use squall_results::hunt::Cause;
 use squall_results::{Coverage, CrashPoint, Run};
 
 use crate::TestSpec;
-use crate::hunt::space::clients::SET_READS;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::Outline;
 use crate::hunt::space::{SingleNode, Space};
@@ -35,10 +34,6 @@ use crate::runner::ChildRun;
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
 const FULL_LOADS_MAX: usize = 2;
-
-/// The workloads of runs with many rounds, with their weights. Only `register` deletes and compares. An empty name
-/// leaves the choice open.
-const WORKLOADS: [(&str, f64); 3] = [("register", 3.0), (SET_READS, 2.0), ("", 1.0)];
 
 /// One way to draw runs.
 pub(super) trait Strategy {
@@ -157,14 +152,10 @@ impl Turn<'_> {
         self.dealer.deal_evenly(group, self.space.sizes.first().copied().into_iter().chain(single), self.rng)
     }
 
-    /// The next workload for a run whose rounds may have any symptom; `None` if any will do.
-    fn workload_for_rounds(&mut self) -> Option<String> {
-        let (name, _) = self.dealer.deal(
-            "workloads of rounds",
-            WORKLOADS,
-            |&(name, weight)| (name.into(), weight),
-            self.rng,
-        )?;
+    /// The next of a strategy's weighted workloads; `None` if any will do, for which an empty name stands.
+    fn workload(&mut self, group: &str, workloads: &[(&str, f64)]) -> Option<String> {
+        let (name, _) =
+            self.dealer.deal(group, workloads, |&&(name, weight)| (name.into(), weight), self.rng)?;
         self.space.workloads.usable(name, &self.space.coverage)
     }
 

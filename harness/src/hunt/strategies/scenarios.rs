@@ -23,6 +23,9 @@ const FIRST_PASS_INTERVAL: Duration = Duration::from_millis(750);
 /// The maximum number of attempts to generate a schedule that has only allowed faults.
 pub(super) const TRIES: usize = 8;
 
+/// The workloads, with their weights. Only `register` deletes and compares.
+const WORKLOADS: [(&str, f64); 3] = [("register", 3.0), (SET_READS, 2.0), ("", 1.0)];
+
 /// The dealer's group for the kinds of schedule.
 const THEMES: &str = "themes";
 
@@ -96,7 +99,7 @@ fn patterns(turn: &mut Turn<'_>, is_first_pass: bool) -> Option<Outline> {
     let load = first.load().filter(|_| turn.rng.random_bool(suited)).or(outline.load);
     let workload = match is_first_pass {
         true => turn.space.workloads.usable(SET_READS, &turn.space.coverage),
-        false => turn.workload_for_rounds(),
+        false => turn.workload("workloads of rounds", &WORKLOADS),
     };
     Some(Outline { faults, time_limit, load, symptom, workload, ..outline })
 }
