@@ -77,7 +77,8 @@ impl Strategy for Dense {
     fn share(&self, space: &Space<'_>) -> Option<f64> {
         let nodes = space.usual_size();
         let can_take_away = space.cards.get(&nodes)?.has(|card| card.effects.intersects(AWAY));
-        (nodes > 2 && can_take_away).then(|| 8.0 / space.calibration.slowness())
+        // Such a run costs twice as much as one of scenarios. A larger share has lowered the yield of short hunts.
+        (nodes > 2 && can_take_away).then(|| 4.0 / space.calibration.slowness())
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {

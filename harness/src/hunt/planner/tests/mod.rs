@@ -188,7 +188,7 @@ fn dense_runs_overlap_their_faults_return_to_a_node_and_never_wait() {
     let dense =
         runs.iter().filter(|run| run.parsed.phases.len() == 1 && run.parsed.repeat == Repeat::Forever);
     let dense = Vec::from_iter(dense.map(|run| &run.parsed.phases[0].injections.steps));
-    assert!(dense.len() > 30, "{}", dense.len());
+    assert!(dense.len() > 20, "{}", dense.len());
     let overlaps = |steps: &[StepSpec], kind: &str| {
         let timed = steps.iter().filter(|step| step.when.is_none() && step.faults[0].kind() == kind);
         timed
