@@ -7,7 +7,7 @@ use squall_nemeses::registry::BUILT_IN;
 use crate::sources::{assert_none, statements};
 
 /// The modules that may list and match the names of faults.
-const OWNERS: [&str; 14] = [
+const OWNERS: [&str; 15] = [
     // The nemeses, and the table for old runs.
     "nemeses::kinds",
     "nemeses/faults::",
@@ -15,6 +15,7 @@ const OWNERS: [&str; 14] = [
     // The scenarios.
     "::schedule::patterns",
     "::schedule::drawn",
+    "::strategies::absences",
     "::strategies::points",
     "::space::rounds",
     "::suite::reference_kv",

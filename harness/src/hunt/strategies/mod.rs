@@ -1,5 +1,6 @@
 //! The strategies of a hunt. Each draws one kind of run, and has its share, its ranges and its state in one file.
 
+mod absences;
 mod calls;
 mod commits;
 mod damage;
@@ -89,6 +90,7 @@ pub(super) fn available(space: &Space<'_>) -> Vec<Box<dyn Strategy>> {
         Box::new(scenarios::Scenarios),
         Box::new(dense::Dense),
         Box::new(pairs::Pairs),
+        Box::new(absences::Absences),
         Box::new(damage::DamagedFiles),
         Box::new(maintenance::Maintenance),
         Box::new(single_node::OnSingleNode),

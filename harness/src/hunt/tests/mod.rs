@@ -116,8 +116,8 @@ async fn a_correct_system_is_hunted_with_every_strategy_until_the_time_is_up() {
     let fake = FakeHunt::new(&[]);
     let hunt = fake.until(90).await.unwrap();
     assert_eq!((hunt.header.state, hunt.header.elapsed_s, findings(&hunt).len()), (State::Finished, 90.0, 0));
-    let expected =
-        "calibration,crash points,damaged files,dense faults,full load,pairs of faults,scenarios,single node";
+    let expected = "absences,calibration,crash points,damaged files,dense faults,full load,pairs of faults,\
+                    scenarios,single node";
     assert_eq!(strategies(&hunt), expected.split(',').collect());
     assert!(hunt.runs.iter().all(|run| run.cpu_s == Some(0.25) && hunt.kept(run).is_none()));
     assert_eq!(hunt.schedules_dir().read_dir().unwrap().count(), 0);
