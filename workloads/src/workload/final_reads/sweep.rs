@@ -8,8 +8,9 @@ use super::WrittenKeys;
 use crate::generator::Context;
 use crate::{Generator, Next};
 
-/// This many of the newest blocks are read on every node. Older ones are read on two, so that disagreement can show.
-const ON_EVERY_NODE: usize = 50;
+/// The newest blocks are read on every node, with up to this many reads. That covers all keys of a short run. Older
+/// blocks are read on two nodes, so that disagreement can show.
+const READS_ON_EVERY_NODE: usize = 3000;
 
 /// The pause after a read that failed.
 const RETRY_NS: u64 = 250_000_000;
@@ -53,10 +54,12 @@ impl Sweep {
 fn deal(keys: &WrittenKeys, ctx: &Context<'_>) -> Vec<Reader> {
     let mut readers = Vec::from_iter(ctx.threads.iter().map(|thread| Reader { thread, ..Reader::default() }));
     let blocks = keys.blocks();
+    let nodes = keys.options.nodes.len();
     let mut turns = (0..readers.len()).cycle();
     for (nth, &block) in blocks.iter().enumerate() {
-        let nodes = if blocks.len() - nth <= ON_EVERY_NODE { keys.options.nodes.len() } else { 0 };
-        for turn in turns.by_ref().take(nodes.max(2).min(readers.len())) {
+        let is_new = (blocks.len() - nth) * nodes <= READS_ON_EVERY_NODE;
+        let reads = if is_new { nodes.max(2) } else { 2 };
+        for turn in turns.by_ref().take(reads.min(readers.len())) {
             readers[turn].blocks.push_back(block);
         }
     }
