@@ -7,6 +7,7 @@ pub(crate) mod ending;
 pub(crate) mod event_queue;
 pub(crate) mod hold;
 pub(crate) mod key_cleanup;
+pub(crate) mod large_values;
 pub(crate) mod late_removals;
 pub(crate) mod live_check;
 pub(crate) mod overtime;

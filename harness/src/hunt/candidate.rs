@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use squall_checkers::FaultEvent;
 use squall_checkers::history::call_acts::{Deed, covers};
-use squall_nemeses::{FaultSpec, Injections, Length, Mention, PhaseSpec, ScheduleSpec};
+use squall_nemeses::{FaultSpec, Injections, Length, Mention, ScheduleSpec};
 use squall_results::hunt::Need;
 use squall_results::{CallFault, Store};
 
@@ -164,8 +164,8 @@ impl Candidate {
     pub(crate) fn with_lead_in(&self, time: Duration) -> Candidate {
         let mut copy = self.clone();
         copy.spec.time_limit += time;
-        if let Some(schedule) = copy.schedule.as_mut().filter(|schedule| !schedule.phases.is_empty()) {
-            schedule.phases.insert(0, PhaseSpec { length: Length::For(time), ..PhaseSpec::default() });
+        if let Some(schedule) = &mut copy.schedule {
+            schedule.begin_after(time);
         }
         copy
     }

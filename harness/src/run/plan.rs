@@ -20,6 +20,7 @@ use squall_workloads::workload::Options;
 use super::JUDGE_MAX;
 use super::system::{System, find_bug, system};
 use crate::Squall;
+use crate::controller::large_values;
 use crate::environment::{Feature, supervised};
 use crate::exit::BadArgument;
 use crate::programs::{Names, Programs};
@@ -275,6 +276,7 @@ pub(super) fn plan_on(
     let judge = programs.names.judge(checkers, promise.as_deref(), programs.checkers());
     let judge = Arc::new(judge.map_err(BadArgument::of)?);
     require_op_set(squall, &system, &workload)?;
+    large_values::check(spec.value_size, &workload.op_set)?;
     let setting = Setting::named(Some(target.as_ref()), nodes.clone(), spec.interval);
     let (mut schedule, schedule_text) = schedule(squall, &system.spec, &system, &setting, store, seed)?;
     if spec.fuse {

@@ -71,6 +71,8 @@ pub struct TestSpec {
     pub(crate) interval: Duration,
     pub(crate) op_timeout: Duration,
     pub(crate) ops_per_key: u32,
+    /// The bytes of each value that the store gets; 0 if it gets numbers.
+    pub(crate) value_size: u64,
     pub(crate) seed: Option<u64>,
     pub(crate) bugs: Vec<String>,
     /// Options of the target, each as `KEY=VALUE`.
@@ -199,6 +201,7 @@ impl Default for TestSpec {
             interval: Duration::from_secs(5),
             op_timeout: Duration::from_secs(5),
             ops_per_key: 200,
+            value_size: 0,
             seed: None,
             bugs: Vec::new(),
             options: Vec::new(),

@@ -145,6 +145,9 @@ pub(crate) static FLAGS: &[Flag] = &[
         "Time-out of one operation; its outcome is then unknown"),
     Flag::new(Clients, "ops-per-key", "N", field!(ops_per_key, COUNT)).help(
         "Operations per key; then a new key takes its place"),
+    Flag::new(Clients, "value-size", "SIZE", field!(value_size, SIZE)).help(
+        "Give the store texts of this size, such as 48KiB, in place of the numbers that registers, queues and logs \
+         hold. With 0 it gets numbers, also in a hunt"),
     Flag::new(System, "bug", "NAME,..", field!(bugs, BUG)).list().help(
         "Switch on a bug of the reference KV: see `squall list bugs`"),
     Flag::new(Running, "allow", "NAME,..", field!(allow, TEXT)).list().help(

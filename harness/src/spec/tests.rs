@@ -8,7 +8,8 @@ use super::*;
 const ALL_FLAGS: &str = "--running db1:1,db2:1 --env ssh --nodes db1,db2 --network kernel --via x_{node} \
     --sudo --keep \
     --ssh-option Port=23 --ssh-option User=me --ssh-config config --ssh-dir /srv --agent bin/squall --concurrency 3n \
-    --rate 0.5 --time-limit 1m30s --interval 1s500ms --op-timeout 100ms --ops-per-key 7 --bug a,b --allow kill,pause \
+    --rate 0.5 --time-limit 1m30s --interval 1s500ms --op-timeout 100ms --ops-per-key 7 --value-size 4KiB \
+    --bug a,b --allow kill,pause \
     --sticky -o design=raft -o flag=--a=b,c --model causal --checker c.py --consistency-models serializable \
     --availability 0.9 \
     --keep-going --recover-within 8s --eventually-within 0s \

@@ -122,7 +122,12 @@ impl Planner<'_> {
             spec.ops_per_key =
                 self.dealer.deal_evenly(group, choices.iter().copied(), rng).unwrap_or(spec.ops_per_key);
         }
+        let age = self.age(&mut spec, &mut outline, rng);
         self.choose_clients(&mut spec, &outline, rng);
+        if let (Some(age), Faults::Written(schedule)) = (age, &mut outline.faults) {
+            schedule.begin_after(age);
+            spec.time_limit += age;
+        }
         if let Some(chosen) = self.strategies.iter().find(|other| other.name() == strategy) {
             chosen.adjust(&mut spec);
         }

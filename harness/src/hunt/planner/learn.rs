@@ -10,12 +10,12 @@ use squall_results::hunt::Cause;
 use squall_results::{Coverage, Run, RunData};
 use tracing::debug;
 
-use super::Planner;
+use super::{Planner, ageing};
 use crate::hunt::space::cards::{Card, pair};
 use crate::hunt::space::failovers::{Loss, longest_outage, lost_leaders};
 use crate::hunt::space::outline::Measurement;
 use crate::hunt::space::pace::may_have_backlog;
-use crate::hunt::space::{Shape, SingleNode};
+use crate::hunt::space::{Shape, Support};
 use crate::hunt::strategies::{Drawn, Observed};
 use crate::runner::{ChildRun, RunError};
 use crate::spec::{SWARM, TestSpec};
@@ -73,11 +73,21 @@ impl Planner<'_> {
     fn exclude_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
         if drawn.outline.measures == Some(Measurement::OneNode) {
             let works = child.has_worked();
-            self.space.single_node = if works { SingleNode::Works } else { SingleNode::Never };
+            self.space.single_node = if works { Support::Works } else { Support::Never };
             if !works {
                 self.space
                     .coverage
                     .expect(Coverage::LEFT_OUT, "single nodes (a run with one node had no verdict)");
+            }
+            return !works;
+        } else if drawn.outline.measures == Some(Measurement::LargeValues) {
+            // A client or a column that is made for numbers may damage them, which is no fault of the system.
+            let works = child.verdict(Valid::True).is_some();
+            self.space.large_values = if works { Support::Works } else { Support::Never };
+            if !works {
+                self.space
+                    .coverage
+                    .expect(Coverage::LEFT_OUT, "large values (a run with them was not valid)");
             }
             return !works;
         }
@@ -159,6 +169,9 @@ impl Planner<'_> {
         );
         for option in &drawn.options {
             self.space.coverage.add(Coverage::OPTIONS, option, is_decided);
+        }
+        if child.spec.value_size > 0 {
+            self.space.coverage.add(Coverage::OPTIONS, &ageing::item(child.spec.value_size), is_decided);
         }
         let judged = if child.outcome.is_ok() { child.run.as_ref() } else { None };
         let judged = judged.and_then(|run| Some((run, run.load_without_history().ok()?)));

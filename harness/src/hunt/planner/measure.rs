@@ -3,17 +3,21 @@
 use std::time::Duration;
 
 use squall_nemeses::{FaultSpec, Load, NodeChoice, Place};
+use squall_results::Coverage;
 
 use crate::hunt::space::outline::{Faults, Measurement, Outline, RUN_MIN};
 use crate::hunt::space::script::{Script, Step};
-use crate::hunt::space::{Shape, SingleNode};
+use crate::hunt::space::{Shape, Space, Support};
 use crate::hunt::strategies::Turn;
 
 /// The length of the run that measures latency and rate.
 const SPEED_TIME: Duration = Duration::from_secs(3);
 
-/// The length of the run that shows whether the system works with one node.
-const ONE_NODE_TIME: Duration = Duration::from_secs(1);
+/// The length of a run that shows whether the system works with one node, or with large values.
+const TRY_OUT_TIME: Duration = Duration::from_secs(1);
+
+/// Large values are tried after this many runs, since those without them are cheaper.
+const RUNS_BEFORE_LARGE_VALUES: u64 = 20;
 
 /// If the leader is unknown, an attempt to see a failover stops this many nodes in turn.
 const STOPPED_MAX: usize = 3;
@@ -44,18 +48,30 @@ pub(super) fn next(turn: &mut Turn<'_>, is_urgent: bool) -> Option<Outline> {
         && !under_way.contains(&Measurement::Failover)
     {
         (Measurement::Failover, failover(turn, cut.as_secs_f64())?)
-    } else if space.single_node == SingleNode::Untried
+    } else if space.single_node == Support::Untried
         && !is_urgent
         && !under_way.contains(&Measurement::OneNode)
     {
         (
             Measurement::OneNode,
-            Outline { load: Some(Load::Light), time_limit: ONE_NODE_TIME, ..turn.outline(1) },
+            Outline { load: Some(Load::Light), time_limit: TRY_OUT_TIME, ..turn.outline(1) },
+        )
+    } else if are_large_values_due(space) && !under_way.contains(&Measurement::LargeValues) {
+        let workload = space.workload_for_large_values().map(str::to_owned);
+        let outline = turn.outline(nodes);
+        (
+            Measurement::LargeValues,
+            Outline { load: Some(Load::Light), time_limit: TRY_OUT_TIME, workload, ..outline },
         )
     } else {
         return None;
     };
     Some(Outline { measures: Some(measurement), is_plain: true, ..outline })
+}
+
+fn are_large_values_due(space: &Space<'_>) -> bool {
+    let runs: u64 = space.coverage.items(Coverage::RUNS).map(|(_, reach)| reach.tried).sum();
+    space.large_values == Support::Untried && runs >= RUNS_BEFORE_LARGE_VALUES
 }
 
 /// A run that takes the leader away for `cut` seconds.

@@ -3,6 +3,7 @@
 //! The first runs [measure] the system. After that the [strategies] take turns in proportion to their shares. Each
 //! draws an outline, which the planner [complete]s, and all [learn] from every run that ends.
 
+mod ageing;
 mod complete;
 mod extra_turns;
 mod learn;

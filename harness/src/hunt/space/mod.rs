@@ -45,6 +45,7 @@ use self::options::Variations;
 use self::pace::Pace;
 use self::services::Services;
 use crate::Squall;
+use crate::controller::large_values;
 use crate::environment::Environment;
 use crate::exit::BadArgument;
 use crate::run::{Plan, action_name, plan};
@@ -60,13 +61,13 @@ pub(super) const MEMBERS: &str = "members";
 const ON_FILES: Effects =
     Effects::DAMAGES_FILES.union(Effects::FAILS_DISK).union(Effects::LOSES_UNSYNCED).union(Effects::WIPES);
 
-/// Whether the system works with one node.
+/// Whether the system works in some way, such as with one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SingleNode {
+pub(super) enum Support {
     /// Not known yet. A run without faults will test it.
     Untried,
     Works,
-    /// The system does not work with one node, or the hunt may not choose the number of nodes.
+    /// It does not, or the hunt may not choose that way.
     Never,
 }
 
@@ -99,7 +100,8 @@ pub(crate) struct Space<'a> {
     pub(super) has_given_size: bool,
     /// The cluster sizes for all runs except single-node runs. Empty if the target supports only one node.
     pub(super) sizes: Vec<usize>,
-    pub(super) single_node: SingleNode,
+    pub(super) single_node: Support,
+    pub(super) large_values: Support,
     /// Whether the target has maintenance operations that the hunt may use.
     pub(super) has_maintenance: bool,
     pub(super) exclusions: Exclusions<'a>,
@@ -212,6 +214,7 @@ impl<'a> Space<'a> {
             has_given_size,
             sizes,
             single_node,
+            large_values: Support::Never,
             exclusions,
             cards: BTreeMap::new(),
             acts: Vec::new(),
@@ -260,14 +263,19 @@ impl<'a> Space<'a> {
             }
         }
         if self.has_given_faults() || self.is_given("nemesis") {
-            if self.single_node == SingleNode::Untried {
-                self.single_node = SingleNode::Never;
+            if self.single_node == Support::Untried {
+                self.single_node = Support::Never;
             }
         } else {
             self.awaits_speed = self.calibration.lacks_speed();
             let nodes = self.usual_size();
             self.has_maintenance =
                 !self.hints.maintenance.is_empty() && self.allows(nodes, &"maintenance".into());
+            // A cluster that is already running may serve others, and must not be filled.
+            let may_age = !(self.is_running || self.base.deterministic || self.is_given("value_size"));
+            if may_age && self.workload_for_large_values().is_some() {
+                self.large_values = Support::Untried;
+            }
             self.shuffle_cards();
         }
         if self.has_commands() {
@@ -326,7 +334,7 @@ impl<'a> Space<'a> {
 
     /// Rebuilds the lists of faults that are currently allowed.
     pub(super) fn shuffle_cards(&mut self) {
-        let single = (self.single_node != SingleNode::Never).then_some(1);
+        let single = (self.single_node != Support::Never).then_some(1);
         let is_stack = self.target.facts().is_stack;
         let mut cards = BTreeMap::new();
         for nodes in self.sizes.iter().copied().chain(single) {
@@ -386,6 +394,20 @@ impl<'a> Space<'a> {
     /// Whether the user has given the flag with this id.
     pub(super) fn is_given(&self, flag: &str) -> bool {
         has_any(&self.given, &[flag])
+    }
+
+    /// Whether the values of a workload can be large.
+    pub(super) fn takes_large_values(&self, workload: &str) -> bool {
+        self.squall.find_workload(workload).is_ok_and(|entry| large_values::suits(entry.op_set))
+    }
+
+    /// The workload of the run that tries large values, if the hunt has a suitable one.
+    pub(super) fn workload_for_large_values(&self) -> Option<&str> {
+        let suits = |name: &&str| self.takes_large_values(name);
+        if self.is_given("workload") {
+            return self.base.workload.as_deref().filter(suits);
+        }
+        self.workloads.names().find(suits)
     }
 
     /// Whether the runs have test commands or loads in place of clients.
@@ -561,11 +583,11 @@ fn hints_of(squall: &Squall, target: &dyn Target, test: &UserTest, has_actions: 
 }
 
 /// The sizes of the replicated clusters, and whether single nodes are tried, if the size is `fixed` or not.
-fn cluster_sizes(fixed: Option<usize>) -> (Vec<usize>, SingleNode) {
+fn cluster_sizes(fixed: Option<usize>) -> (Vec<usize>, Support) {
     match fixed {
-        Some(1) => (Vec::new(), SingleNode::Works),
-        Some(nodes) => (vec![nodes], SingleNode::Never),
-        None => (SIZES.to_vec(), SingleNode::Untried),
+        Some(1) => (Vec::new(), Support::Works),
+        Some(nodes) => (vec![nodes], Support::Never),
+        None => (SIZES.to_vec(), Support::Untried),
     }
 }
 
@@ -582,7 +604,9 @@ fn served_workloads(
         let promise = base.model.as_deref().or(target.promises(workload.op_set));
         let is_unbounded =
             workload.name == "staleness" && promise.is_some_and(squall_checkers::Judge::is_weaker);
-        if target.op_sets().contains(&workload.op_set) && !exclusions.names(workload.name) && !is_unbounded {
+        let has_wrong_values = base.value_size > 0 && !large_values::suits(workload.op_set);
+        let is_left_out = exclusions.names(workload.name) || is_unbounded || has_wrong_values;
+        if target.op_sets().contains(&workload.op_set) && !is_left_out {
             served.push((workload.name, workload.op_set));
         }
     }

@@ -72,6 +72,8 @@ pub(crate) enum Measurement {
     Failover,
     /// Whether the system works with one node.
     OneNode,
+    /// Whether the clients and the system take large values.
+    LargeValues,
 }
 
 /// The chances with which a run gets things beside its own faults, if the target has them.

@@ -30,7 +30,7 @@ use squall_results::{Coverage, CrashPoint, Run};
 use crate::TestSpec;
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::Outline;
-use crate::hunt::space::{SingleNode, Space};
+use crate::hunt::space::{Space, Support};
 use crate::runner::ChildRun;
 
 /// At most this many runs are under full load at a time. They take all the processor time that they get.
@@ -150,7 +150,7 @@ impl Turn<'_> {
 
     /// Alternates between the smallest replicated cluster and a single node, if the system supports one.
     fn small_size(&mut self, group: &str) -> Option<usize> {
-        let single = (self.space.single_node == SingleNode::Works).then_some(1);
+        let single = (self.space.single_node == Support::Works).then_some(1);
         self.dealer.deal_evenly(group, self.space.sizes.first().copied().into_iter().chain(single), self.rng)
     }
 

@@ -15,7 +15,7 @@ use super::{Observed, Strategy, Turn};
 use crate::hunt::space::dealer::Dealer;
 use crate::hunt::space::outline::{Additions, Faults, Outline};
 use crate::hunt::space::script::{Allowed, Script, Step};
-use crate::hunt::space::{Shape, SingleNode, Space};
+use crate::hunt::space::{Shape, Space, Support};
 use crate::runner::ChildRun;
 
 /// The maximum number of crash points armed in a run. Each stays armed for the whole run, so they trigger in the order
@@ -119,7 +119,7 @@ impl Strategy for Points {
         let runs = space.coverage.get(Coverage::RUNS, self.name()).tried;
         space.shape == Shape::Store
             && space.is_replicated()
-            && space.single_node == SingleNode::Works
+            && space.single_node == Support::Works
             && !turn.is_active(self.name())
             && runs < FIRST_PASS_MAX
             && (!self.has_begun || self.armable(1).any(|(_, seen)| !seen.is_hit))

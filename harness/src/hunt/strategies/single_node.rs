@@ -2,7 +2,7 @@
 
 use super::{Strategy, Turn, pairs};
 use crate::hunt::space::outline::Outline;
-use crate::hunt::space::{SingleNode, Space};
+use crate::hunt::space::{Space, Support};
 
 pub(super) struct OnSingleNode;
 
@@ -14,7 +14,7 @@ impl Strategy for OnSingleNode {
     fn share(&self, space: &Space<'_>) -> Option<f64> {
         // Such a run costs about a third of one on a cluster, and has the highest yield on known bugs.
         let share = if space.is_replicated() { 12.0 } else { 2.5 };
-        (space.single_node != SingleNode::Never && space.has_faults_for(1)).then_some(share)
+        (space.single_node != Support::Never && space.has_faults_for(1)).then_some(share)
     }
 
     fn draw(&mut self, turn: &mut Turn<'_>) -> Option<Outline> {
@@ -22,6 +22,6 @@ impl Strategy for OnSingleNode {
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
-        turn.space.single_node == SingleNode::Works
+        turn.space.single_node == Support::Works
     }
 }

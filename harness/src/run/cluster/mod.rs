@@ -16,6 +16,7 @@ use squall_workloads::interpreter::{Event, Sink as _};
 
 use super::{Context, Record};
 use crate::controller::key_cleanup::{self, KeysFile};
+use crate::controller::large_values::LargeValues;
 use crate::controller::readiness::RecoveryWait;
 use crate::controller::run_log::RunLog;
 use crate::environment::Feature;
@@ -115,7 +116,11 @@ impl<'a> OpenCluster<'a> {
         } else if self.run.is_scenario() {
             return Ok(Box::new(squall_workloads::client::NoopClient));
         }
-        system.target.client(op_set)
+        let client = system.target.client(op_set)?;
+        Ok(match system.spec.value_size {
+            0 => client,
+            size => Box::new(LargeValues::new(client, size as usize)),
+        })
     }
 
     /// Heals the faults that were left in force for a hold.

@@ -3,6 +3,7 @@
 mod crashes;
 mod excuses;
 mod huge_numbers;
+mod large_values;
 mod last_phases;
 mod limits;
 mod long_files;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Injections, ScheduleSpec, StepSpec};
+use super::{Injections, Length, PhaseSpec, ScheduleSpec, StepSpec};
 use crate::runner::at_point::Hold;
 use crate::schedule::trigger::Trigger;
 use crate::spec::FaultSpec;
@@ -54,6 +54,13 @@ impl ScheduleSpec {
             if !is_removed {
                 self.phases.push(phase);
             }
+        }
+    }
+
+    /// Adds a first phase of this length without faults, unless the schedule has no phases.
+    pub fn begin_after(&mut self, time: Duration) {
+        if !self.phases.is_empty() {
+            self.phases.insert(0, PhaseSpec { length: Length::For(time), ..PhaseSpec::default() });
         }
     }
 

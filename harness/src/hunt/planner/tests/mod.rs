@@ -13,7 +13,7 @@ use squall_results::Store;
 use super::*;
 use crate::Squall;
 use crate::exit::Exit;
-use crate::hunt::space::SingleNode;
+use crate::hunt::space::Support;
 use crate::hunt::space::cards::Cards;
 use crate::hunt::strategies::Observed;
 use crate::run::plan;
@@ -52,8 +52,8 @@ fn runs_after(
     let mut space = Space::new(&squall, &store, base, owned(given), &owned(without)).unwrap();
     space.shard(index, 5);
     learn(&mut space);
-    if space.single_node == SingleNode::Untried {
-        space.single_node = SingleNode::Works;
+    if space.single_node == Support::Untried {
+        space.single_node = Support::Works;
     }
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     let mut planner = Planner::new(space, &[]).unwrap();
@@ -91,6 +91,20 @@ fn a_hunt_with_versions_upgrades_in_most_runs_and_uses_every_procedure() {
         assert!(runs.iter().any(|run| has(run, fault)), "{fault}");
     }
     assert!(runs.iter().any(|run| has(run, "upgrade:next") && run.schedule.contains("points = true")));
+}
+
+#[test]
+fn some_runs_are_aged_once_large_values_have_worked() {
+    let runs = runs_after(|space| space.large_values = Support::Works, "", &[], &[], 0, 200);
+    let aged = Vec::from_iter(runs.iter().filter(|run| run.spec.value_size > 0));
+    assert!((5..40).contains(&aged.len()), "{} of 200", aged.len());
+    for run in &aged {
+        let bytes_per_second = run.spec.rate.unwrap() * run.spec.value_size as f64;
+        assert!((1.0..9e6).contains(&bytes_per_second) && !run.faults.is_empty(), "{:?}", run.spec);
+    }
+    let waits =
+        |run: &&&Planned| run.parsed.phases.first().is_some_and(|it| it.injections == Default::default());
+    assert!(aged.iter().filter(waits).count() > aged.len() / 2);
 }
 
 /// Regression: `replace`, `memory` and `cpu` were never chosen, and only 3 runs in 1,000 set a clock back.
@@ -298,7 +312,7 @@ fn the_first_runs_on_a_cluster_arm_the_points_of_a_single_node_unless_they_are_t
         }));
         let mut space = Space::new(&squall, &store, TestSpec::new("zookeeper"), Vec::new(), &[]).unwrap();
         calibrate(&mut space);
-        space.single_node = SingleNode::Works;
+        space.single_node = Support::Works;
         let (mut planner, rng) = (Planner::new(space, &[]).unwrap(), &mut ChaCha8Rng::seed_from_u64(1));
         let mut schedules = String::new();
         for _ in 0..12 {
@@ -327,7 +341,7 @@ fn only_a_new_anomaly_earns_extra_turns_which_come_one_at_a_time() {
     let store = Store::open(folder.path());
     let mut space = Space::new(&squall, &store, TestSpec::new("refkv"), Vec::new(), &[]).unwrap();
     calibrate(&mut space);
-    space.single_node = SingleNode::Works;
+    space.single_node = Support::Works;
     let (mut planner, rng) = (Planner::new(space, &[]).unwrap(), &mut ChaCha8Rng::seed_from_u64(1));
     // The first pass through the scenarios comes before extra turns.
     while planner.draw(rng).unwrap().unwrap().0 != "damaged files" {}

@@ -88,6 +88,7 @@ impl Case {
                         spec.environment.nodes = Some(size(Size::Nodes));
                     }
                 }
+                Part::LargeValues => spec.value_size = 0,
                 Part::Keys => spec.ops_per_key = ONE_KEY,
                 Part::Fault { .. } | Part::Loss | Part::Timing { .. } => {}
             }

@@ -106,6 +106,7 @@ impl Case {
         parts.extend(
             test.spec.options.iter().filter(|option| options.contains(option)).cloned().map(Part::Option),
         );
+        parts.extend((test.spec.value_size > 0).then_some(Part::LargeValues));
         parts.extend(actions.into_iter().map(Part::Action));
         if budget != Budget::Hunt {
             parts.extend(candidates::scale(&test));
@@ -284,7 +285,12 @@ impl Case {
                 Part::Option(option) => record.options.push(option.clone()),
                 Part::Action(action) => record.actions.push(action_name(action).to_owned()),
                 Part::Pauses(_) => record.needs_pauses = true,
-                Part::Fault { .. } | Part::Loss | Part::Size(..) | Part::Keys | Part::Timing { .. } => {}
+                Part::Fault { .. }
+                | Part::Loss
+                | Part::Size(..)
+                | Part::Keys
+                | Part::LargeValues
+                | Part::Timing { .. } => {}
             }
         }
     }

@@ -122,7 +122,7 @@ impl Experiments {
                 Part::Fault { .. } | Part::Size(..) | Part::Keys | Part::Timing { .. } => few,
                 // A finding that needs a fault can be avoided by leaving that out.
                 Part::Action(_) if all.is_empty() => enough,
-                Part::Option(_) | Part::Pauses(_) => enough,
+                Part::Option(_) | Part::Pauses(_) | Part::LargeValues => enough,
                 Part::Action(_) | Part::Loss => 0,
             };
             wanted.push((self.without_part(at), 1.0, trials));

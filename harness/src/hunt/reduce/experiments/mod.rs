@@ -79,6 +79,8 @@ pub(super) enum Part {
     Size(Size, usize),
     /// All keys but the first.
     Keys,
+    /// `--value-size`.
+    LargeValues,
     /// The repetitions of a step, or a phase without faults. It goes when the last of these `faults` does.
     Timing {
         nth: usize,

@@ -13,6 +13,7 @@ use super::seen_ns;
 use crate::hunt::candidate::Candidate;
 use crate::hunt::reduce::series::{Hit, Others, Series};
 use crate::output::summary;
+use crate::spec::values::format_size;
 
 /// The smallest test that was found.
 pub(crate) struct Shrunk {
@@ -81,6 +82,9 @@ impl Candidate {
         );
         for option in self.spec.redacted(|_| false).options {
             let _ = write!(text, "; {option}");
+        }
+        if self.spec.value_size > 0 {
+            text += "; large values";
         }
         if let Some(actions) = &self.spec.actions {
             let _ = write!(text, "; only {actions}");
@@ -188,6 +192,13 @@ impl Shrunk {
             ("keys", of(Candidate::keys)),
             ("options", of(|test| test.spec.options.join(" "))),
         ];
+        if self.before.spec.value_size > 0 {
+            let size = |test: &Candidate| match test.spec.value_size {
+                0 => "numbers".to_owned(),
+                bytes => format_size(bytes),
+            };
+            rows.push(("values", of(size)));
+        }
         if self.before.spec.has_pauses() {
             rows.push(("pauses", of(|test| test.spec.pauses.join(","))));
         }

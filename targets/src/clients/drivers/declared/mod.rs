@@ -328,14 +328,19 @@ impl<'a, T: Template> Table<'a, T> {
         }
     }
 
-    /// The operation of this name, if the file declares it. Arguments are integers, so they need no escaping.
+    /// The operation of this name, if the file declares it. Arguments are integers, or the letters and digits of a
+    /// large value, so they need no escaping.
     pub(super) fn call(&self, name: &str, arguments: &[&Value]) -> Result<Option<Call<'a, T>>> {
         let operation = operations_of(self.name).find(|operation| operation.name == name);
         let Some((operation, template)) = operation.zip(self.templates.get(name)) else { return Ok(None) };
         let mut values = Vec::new();
         for (placeholder, argument) in operation.arguments.iter().zip(arguments) {
-            ensure!(argument.is_i64(), "{{{placeholder}}} must be an integer, not {argument}");
-            values.push((*placeholder, argument.to_string()));
+            let text = match argument {
+                Value::String(text) if text.bytes().all(|byte| byte.is_ascii_alphanumeric()) => text.clone(),
+                _ if argument.is_i64() => argument.to_string(),
+                _ => bail!("{{{placeholder}}} must be an integer, not {argument}"),
+            };
+            values.push((*placeholder, text));
         }
         let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         values.push((RUN, self.run.replace(|c| !is_safe(c), "_")));
