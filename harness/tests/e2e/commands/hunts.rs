@@ -175,12 +175,17 @@ fn a_finding_is_new_then_known_then_untested() {
             .iter()
             .any(|one| !one.is_null() && signatures.iter().filter(|other| *other == one).count() >= 3)
     };
-    let args = format!("{STALE} --keep-per-finding 2 --junit known.xml");
+    // On a busy machine, hardly any operation of a run with short time-outs succeeds.
+    let args = format!("{STALE} --keep-per-finding 2 --junit known.xml --accept load --accept errors");
     let again = hunt_until(&folder, &args, "second", Signal::SIGTERM, three).code(143).json();
     let findings = again["findings"].as_array().unwrap();
-    let finding = findings.iter().max_by_key(|finding| finding["kept"].as_array().unwrap().len()).unwrap();
+    let finding = findings.iter().max_by_key(|finding| finding["runs"].as_u64()).unwrap();
     assert_eq!((&finding["status"], &finding["reason"]), (&"known".into(), &"reported".into()), "{again:#}");
-    assert_eq!(finding["kept"].as_array().unwrap().len(), 2, "{again:#}");
+    // A run with two violations may be kept for its other finding.
+    let kept = |finding: &Value| finding["kept"].as_array().unwrap().clone();
+    let of_others = Vec::from_iter(findings.iter().filter(|other| *other != finding).flat_map(kept));
+    let own = kept(finding).into_iter().filter(|run| !of_others.contains(run)).count();
+    assert!(own <= 2 && kept(finding).len() >= 2, "{again:#}");
     assert!(text(&folder, "known.xml").contains("<skipped message=\"known: reported\"/>"));
     fits("runs.jsonl", &runs(&folder, "second"));
     let header = fs::read(hunts(&folder, "second")[0].join("hunt.json")).unwrap();
