@@ -38,7 +38,7 @@ const SAVE_EVERY: Duration = Duration::from_secs(5);
 const ERRORS_IN_A_ROW_MAX: usize = 5;
 
 /// A hunt that stops at a finding examines it for at most this many times the mean duration of its runs, or this long.
-/// The time begins again whenever the trials have left out a fault.
+/// The time begins again whenever the trials have left out a fault, or have become longer by an earlier load.
 const EXAMINING_RUNS: u32 = 12;
 const EXAMINING_MIN: Duration = Duration::from_secs(30);
 
@@ -323,7 +323,8 @@ impl<'a> Search<'a> {
         if self.has_too_many_findings() {
             return true;
         } else if self.has_found() {
-            let time = (self.spent[0].1 / self.searched.max(1) * EXAMINING_RUNS).max(EXAMINING_MIN);
+            let per_run = self.spent[0].1 / self.searched.max(1) + self.cases.lead_in();
+            let time = (per_run * EXAMINING_RUNS).max(EXAMINING_MIN);
             let until = *self.examines_until.get_or_insert(now + time);
             return now >= until && !self.cases.awaits_verdict() || !self.cases.is_busy();
         }
@@ -457,13 +458,14 @@ impl<'a> Search<'a> {
             Purpose::Trial(trial) => {
                 let faults = |header: &Header| header.inquiries.iter().map(|it| it.faults.len()).min();
                 let before = faults(&self.tally.stored.hunt.header);
+                let lead_in = self.cases.lead_in();
                 let is_stopped = matches!(child.outcome, Err(RunError::Stopped));
                 if is_stopped {
                     self.cases.abandon(&trial, &mut self.tally.stored.hunt.header);
                 }
                 let is_fair =
                     !is_stopped && self.cases.learn(&trial, &run, &mut self.tally.stored.hunt.header);
-                if faults(&self.tally.stored.hunt.header) < before {
+                if faults(&self.tally.stored.hunt.header) < before || self.cases.lead_in() > lead_in {
                     self.examines_until = None;
                 }
                 if !(self.plan.keep_runs || is_invalid && is_fair) {

@@ -7,7 +7,7 @@ use squall_checkers::history::exchanges::FIRST_NUMBER;
 use squall_results::Run;
 use tracing::debug;
 
-use super::Examined;
+use super::{Cases, Examined};
 use crate::TestSpec;
 
 /// The trials without the earlier load. They are much shorter, and most bugs do not need it.
@@ -37,6 +37,13 @@ impl EarlierLoad {
         let least = test.rate.filter(|&rate| rate > 0.0).map_or(0.0, f64::recip);
         let seconds = measured.max(least) * actions as f64;
         Ok(EarlierLoad { actions, length: Duration::from_secs(seconds as u64 + 1).min(LENGTH_MAX) })
+    }
+}
+
+impl Cases<'_> {
+    /// The longest time for which a trial repeats an earlier load.
+    pub(in crate::hunt) fn lead_in(&self) -> Duration {
+        self.cases.iter().map(|examined| examined.case.lead_in).max().unwrap_or_default()
     }
 }
 

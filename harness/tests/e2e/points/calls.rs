@@ -326,9 +326,9 @@ fn trials_repeat_the_load_of_a_warm_stack_if_the_bug_needs_it() {
         return;
     }
     let folder = services(&["front"], "front");
-    // The survey has 120 orders, and the first fault of the sweep comes early.
+    // A run on a fresh stack has 120 orders.
     let test = TEST.replace("CALLED", "front");
-    folder.write("test.py", test.replace("times == 1,", "times == 1 or int(order) < 100100,"));
+    folder.write("test.py", test.replace("times == 1,", "times == 1 or int(order) < 100130,"));
     let args = "hunt -t app.toml --for 8m -j 1 --rate 20 --time-limit 6s --strategies single-calls";
     folder.squall_once(args).code(1);
     let store = Store::open(folder.latest().path(".."));

@@ -43,6 +43,8 @@ pub(super) struct Case {
     kill: Option<&'static str>,
     /// How long the run with the violation was active, including its recovery.
     active: Duration,
+    /// The time that was added before the faults of its test.
+    pub(super) lead_in: Duration,
     /// The number of the first trial that goes on after a violation.
     keeps_going_from: Option<usize>,
     /// The tests that have a special form until a trial of theirs is clean: the short form of a test with one suspect,
@@ -143,6 +145,7 @@ impl Case {
             faults,
             kill,
             active,
+            lead_in: Duration::ZERO,
             keeps_going_from,
             forms: BTreeMap::new(),
             bursts: Bursts::default(),
@@ -246,6 +249,7 @@ impl Case {
     pub(super) fn add_lead_in(&mut self, time: Duration) {
         self.test = self.test.with_lead_in(time);
         self.active += time;
+        self.lead_in += time;
         self.forms.clear();
         self.may_hasten = false;
         self.experiments.withdraw_all();
