@@ -6,11 +6,15 @@ use std::time::Duration;
 use squall_checkers::parallel::Locked;
 use squall_checkers::{Op, Type};
 use squall_workloads::client::ClientStarts;
-use squall_workloads::generator::{GeneratorExt as _, clients};
+use squall_workloads::generator::{GeneratorExt as _, clients, seq};
 use squall_workloads::{Context, Generator, Next};
 
-/// Operations per second: enough to detect recovery quickly, but few in total if the probe runs until its time-out.
+/// Operations per second: enough to detect recovery quickly.
 pub(crate) const RATE_HZ: f64 = 100.0;
+
+/// After this time the probe goes on at a lower rate. Its own load could keep a starved cluster from recovering.
+const EASES_AFTER: Duration = Duration::from_secs(2);
+const EASED_RATE_HZ: f64 = 10.0;
 
 /// The error of an `acquire` on a lock that another client holds.
 pub(super) const HELD: &str = "held";
@@ -45,7 +49,8 @@ impl Operations {
         let mut state = self.0.locked();
         state.probe = Some(Probed { over: state.writes == 0, error: None });
         drop(state);
-        let generator = self.clone().rate(RATE_HZ);
+        let eager = self.clone().rate(RATE_HZ).time_limit(EASES_AFTER);
+        let generator = seq([eager.boxed(), self.clone().rate(EASED_RATE_HZ).boxed()]);
         clients(ServerTimeLimit { generator, within, starts: starts.clone(), began: None })
     }
 
@@ -158,10 +163,11 @@ mod tests {
     fn the_workload_goes_on_until_something_is_written() {
         let (tried, error) = probe(0);
         assert!((1..50).contains(&tried) && error.is_none(), "{tried}, {error:?}");
-        let (tried, error) = probe(100);
-        assert!((100..500).contains(&tried) && error.is_none(), "{tried}, {error:?}");
+        let (tried, error) = probe(50);
+        assert!((50..200).contains(&tried) && error.is_none(), "{tried}, {error:?}");
         let (tried, error) = probe(usize::MAX);
-        assert!(tried > 500 && error.as_deref() == Some("simulated"), "{tried}, {error:?}");
+        // 200 in the first two seconds, and 80 in the other eight.
+        assert!((240..320).contains(&tried) && error.as_deref() == Some("simulated"), "{tried}, {error:?}");
     }
 
     #[test]
