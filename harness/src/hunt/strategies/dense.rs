@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 use squall_nemeses::NodeChoice::{self, All, Majority, Minority, One, Primaries};
-use squall_nemeses::{Aim, Effects, FaultSpec, Place, Repeat, ScheduleSpec, Symptom, Trigger};
+use squall_nemeses::{Aim, Effects, FaultSpec, Place, Repeat, ScheduleSpec, Trigger};
 
 use super::{Strategy, Turn};
 use crate::hunt::space::Space;
@@ -26,8 +26,8 @@ const LONGEST: f64 = 6.0;
 const RUN_FAILOVERS: f64 = 24.0;
 const RUN_MAX: f64 = 30.0;
 
-/// The workloads, with their weights. A register mostly overwrites the evidence of a loss before anyone reads it.
-const WORKLOADS: [(&str, f64); 3] = [("append", 3.0), (SET_READS, 2.0), ("register", 1.0)];
+/// The workloads, with their weights. Only lists and sets show a write that was applied twice.
+const WORKLOADS: [(&str, f64); 4] = [("append", 2.0), ("register", 2.0), (SET_READS, 1.0), ("", 1.0)];
 
 /// The effects with which a node is away for exactly as long as the fault lasts.
 const AWAY: Effects = Effects::CUTS_NETWORK.union(Effects::PAUSES).union(Effects::KEEPS_DOWN);
@@ -99,8 +99,7 @@ impl Strategy for Dense {
         let round = Script { name, steps, length: Some(length), ..Script::default() }.round();
         let schedule = ScheduleSpec { repeat: Repeat::Forever, ..ScheduleSpec::of_phases(vec![round]) };
         let time_limit = Duration::from_secs_f64(length);
-        let symptom = Some(Symptom::LostWrite);
-        Some(Outline { faults: Faults::Written(schedule), cards, time_limit, workload, symptom, ..outline })
+        Some(Outline { faults: Faults::Written(schedule), cards, time_limit, workload, ..outline })
     }
 
     fn is_ready(&self, turn: &Turn<'_>) -> bool {
