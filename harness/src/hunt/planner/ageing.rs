@@ -20,7 +20,7 @@ use crate::spec::values::format_size;
 /// The sizes of values: more than a page, and less than the 64 KiB to which many stores limit a value.
 const SIZES: [u64; 2] = [48 << 10, 5 << 10];
 
-/// The share of the runs with faults and a suitable workload that are aged.
+/// The share of the runs with faults and the suitable workload that are aged.
 const SHARE: f64 = 0.25;
 
 /// The lengths of the time before the faults, in seconds.
@@ -53,7 +53,7 @@ impl Planner<'_> {
             && !outline.is_plain
             && outline.load.is_some()
             && matches!(outline.faults, Faults::Written(_))
-            && space.takes_large_values(spec.workload.as_deref()?)
+            && spec.workload.as_deref() == space.workload_for_large_values()
             && rng.random_bool(SHARE)
         {
             let is_usable = |size: &u64| !space.coverage.get(Coverage::OPTIONS, &item(*size)).is_futile();

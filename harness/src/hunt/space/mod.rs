@@ -396,14 +396,11 @@ impl<'a> Space<'a> {
         has_any(&self.given, &[flag])
     }
 
-    /// Whether the values of a workload can be large.
-    pub(super) fn takes_large_values(&self, workload: &str) -> bool {
-        self.squall.find_workload(workload).is_ok_and(|entry| large_values::suits(entry.op_set))
-    }
-
-    /// The workload of the run that tries large values, if the hunt has a suitable one.
+    /// The only workload that gets large values, if one suits them. A client may treat those of another differently.
     pub(super) fn workload_for_large_values(&self) -> Option<&str> {
-        let suits = |name: &&str| self.takes_large_values(name);
+        let suits = |name: &&str| {
+            self.squall.find_workload(name).is_ok_and(|entry| large_values::suits(entry.op_set))
+        };
         if self.is_given("workload") {
             return self.base.workload.as_deref().filter(suits);
         }
