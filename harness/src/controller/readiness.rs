@@ -51,6 +51,9 @@ const REASON_MAX: Duration = Duration::from_secs(6);
 /// The minimum number of attempts to heal.
 const HEAL_TRIES: usize = 4;
 
+/// The pause before each further attempt.
+const HEAL_EVERY: Duration = Duration::from_millis(500);
+
 /// Starts the target on all nodes and waits until each answers. Logs of nodes are in `<logs>/<node>`.
 ///
 /// # Errors
@@ -231,6 +234,8 @@ impl RecoveryWait {
             let is_late = !patient || *self.stop.borrow() || began.elapsed() > self.within;
             if failed.is_empty() || (tried >= HEAL_TRIES && is_late) {
                 return failed;
+            } else if tried >= HEAL_TRIES {
+                sleep(HEAL_EVERY).await;
             }
             for node in self.cluster.nodes.clone() {
                 // Ignore errors: the start is retried after the last healing, and a failure is reported then.

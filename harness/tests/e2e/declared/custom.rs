@@ -62,6 +62,23 @@ fn a_custom_fault_on_a_running_server_needs_consent_and_is_undone_after_a_signal
     assert_eq!(server.says("SET a 1\r\n"), "+OK\r\n", "{said:#?}");
 }
 
+/// Regression: the undo ran thousands of times.
+#[test]
+fn an_undo_that_keeps_failing_is_a_doubt_and_is_repeated_with_pauses() {
+    if !has(&["redis-server"]) {
+        return;
+    }
+    let (folder, file) = with_fault();
+    let stuck =
+        "\n[custom.stuck]\ninject.run = ['true']\nundo.run = ['sh', '-c', 'echo >> {folder}/tries; false']\n";
+    folder.write("own.toml", file + stuck);
+    folder.write("steps.toml", "step = [{ at = '100ms', fault = 'custom:stuck' }]");
+    let command = "test -t own.toml -w set --schedule steps.toml --time-limit 1s --recover-within 2s";
+    folder.squall_once(command).code(2).says("stuck is not undone");
+    let tries = std::fs::read(folder.path().join("tries")).unwrap().len();
+    assert!((4..20).contains(&tries), "{tries}");
+}
+
 #[test]
 fn a_mistake_in_a_custom_fault_is_explained() {
     let (folder, file) = with_fault();
