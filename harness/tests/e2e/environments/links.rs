@@ -107,7 +107,7 @@ fn a_single_node_that_restarts_while_it_is_cut_off_is_no_finding() {
     let folder = Folder::new();
     let cut = "[[step]]\nat = '500ms'\nfor = '2s'\nfault = 'partition:clients'\n";
     folder.write("steps.toml", format!("{cut}[[step]]\nat = '1s'\nfor = '1s'\nfault = 'restart@n1'\n"));
-    let first = "test --deterministic --nodes 1 --rate 20 --schedule steps.toml --time-limit 9s";
+    let first = "test --deterministic --nodes 1 --rate 60 --schedule steps.toml --time-limit 9s";
     for args in [first, "test --replay latest"] {
         let said = folder.squall_once(args).code(0);
         let run = folder.latest();
