@@ -71,23 +71,24 @@ impl Planner<'_> {
 
     /// If a run failed because of a choice that the hunt made, avoids that choice from now on and returns `true`.
     fn exclude_impossible(&mut self, child: &ChildRun, drawn: &Drawn) -> bool {
-        if drawn.outline.measures == Some(Measurement::OneNode) {
-            let works = child.has_worked();
-            self.space.single_node = if works { Support::Works } else { Support::Never };
-            if !works {
-                self.space
-                    .coverage
-                    .expect(Coverage::LEFT_OUT, "single nodes (a run with one node had no verdict)");
-            }
-            return !works;
-        } else if drawn.outline.measures == Some(Measurement::LargeValues) {
+        let tried = match drawn.outline.measures {
+            Some(Measurement::OneNode) => Some((
+                &mut self.space.single_node,
+                child.has_worked(),
+                "single nodes (a run with one node had no verdict)",
+            )),
             // A client or a column that is made for numbers may damage them, which is no fault of the system.
-            let works = child.verdict(Valid::True).is_some();
-            self.space.large_values = if works { Support::Works } else { Support::Never };
+            Some(Measurement::LargeValues) => Some((
+                &mut self.space.large_values,
+                child.verdict(Valid::True).is_some(),
+                "large values (a run with them was not valid)",
+            )),
+            _ => None,
+        };
+        if let Some((support, works, left_out)) = tried {
+            *support = if works { Support::Works } else { Support::Never };
             if !works {
-                self.space
-                    .coverage
-                    .expect(Coverage::LEFT_OUT, "large values (a run with them was not valid)");
+                self.space.coverage.expect(Coverage::LEFT_OUT, left_out);
             }
             return !works;
         }
