@@ -3,6 +3,7 @@
 scheduler: reads a key regularly. The bug: an error ends its thread. Otherwise it backs off.
 poller:    reads another. The bug: it has no time-out.
 listener:  subscribes. The bug: it does not do so again on a new connection.
+greeter:   waits a moment for its peers whenever it has connected, and then subscribes. It has no bug.
 holder:    renews a lease. After an error it leaves that to its other replica, which is no bug.
 sender:    writes to one connection until that fails. The bug: it never looks for a reply.
 reader:    finishes orders, and retries after a time-out. The bug: a timer saves its position in the middle of an order.
@@ -67,6 +68,14 @@ def listener():
         if is_buggy:
             return
         time.sleep(0.1)
+
+
+def greeter():
+    while True:
+        insist("BRPOP", "greetings", 0.1)
+        with contextlib.suppress(OSError), send(["SUBSCRIBE", "news"], None) as link:
+            while link.recv(999):
+                pass
 
 
 def holder():

@@ -61,6 +61,16 @@ fn a_loop_that_dies_is_named_with_its_fault_and_one_that_backs_off_or_moves_is_n
     }
 }
 
+/// Regression: the search of a Celery worker for its neighbours counted as a loop that had died.
+#[test]
+fn a_wait_that_follows_each_new_connection_is_no_loop() {
+    let Some(folder) = stack_or_skip(&["greeter", "publisher"], ORDERS) else { return };
+    let fault = "call:lose-request@redis>greeter message news#15";
+    folder.write("faults.toml", format!("step = [{{ fault = '{fault}', for = '10ms' }}]"));
+    folder.squall("test -t app.toml --schedule faults.toml --time-limit 7s --recover-within 3s").code(0);
+    assert!(folder.latest().holds("points.json", "BRPOP greetings"));
+}
+
 /// Regression: the kernel ended the connection after 16 s, because nodes cap the time between retransmissions.
 #[test]
 fn nothing_rescues_a_caller_that_keeps_sending_on_a_silent_connection() {

@@ -3,6 +3,7 @@
 //! The clients of a run act at random times. A call whose gaps are too even for that is made by a timer.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use squall_history::RemoteCall;
@@ -28,6 +29,9 @@ const DEVIATION_MAX: f64 = 0.6;
 /// Clients are started on a grid of this width, so smaller differences between gaps mean nothing.
 const RESOLUTION: Duration = Duration::from_millis(1);
 
+/// A listener that calls again within this time has not paused.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+
 /// The signs of life of each kind of call. They outlast the runs on a warm stack.
 #[derive(Default)]
 pub(in crate::agent::points) struct Pulses {
@@ -46,6 +50,14 @@ struct Signs {
     last: Instant,
     beats: Vec<Instant>,
     listens: bool,
+    /// The first time for which it did not listen, if it has listened again since.
+    first_pause: Option<Range<Instant>>,
+}
+
+impl Signs {
+    fn new(first: Instant) -> Signs {
+        Signs { first, last: first, beats: vec![first], listens: false, first_pause: None }
+    }
 }
 
 impl Pulses {
@@ -63,8 +75,8 @@ impl Pulses {
 
     /// Begins another run on a warm stack. The loops that are known stay so, and other calls get a new chance.
     pub(super) fn renew(&mut self) {
-        let listens = |kind: &usize| self.listeners.values().any(|(other, _)| other == kind);
-        let others = self.kinds.keys().filter(|kind| self.rhythm(**kind).is_none() && !listens(kind));
+        let others =
+            self.kinds.keys().filter(|&&kind| self.rhythm(kind).is_none() && !self.is_listening(kind));
         for kind in Vec::from_iter(others.copied()) {
             self.kinds.remove(&kind);
         }
@@ -73,12 +85,11 @@ impl Pulses {
 
     pub(super) fn add(&mut self, kind: usize, number: CallNumber, listening: Option<Listening>) {
         let now = Instant::now();
-        let signs = self.kinds.entry(kind).or_insert_with(|| Signs {
-            first: now,
-            last: now,
-            beats: vec![now],
-            listens: false,
-        });
+        let is_listening = self.is_listening(kind);
+        let signs = self.kinds.entry(kind).or_insert_with(|| Signs::new(now));
+        if signs.listens && !is_listening && now - signs.last >= PAUSE_MIN {
+            signs.first_pause.get_or_insert(signs.last..now);
+        }
         if now - signs.last >= BETWEEN_BEATS && signs.beats.len() < BEATS_MAX {
             signs.beats.push(now);
         }
@@ -128,6 +139,10 @@ impl Pulses {
         }
     }
 
+    fn is_listening(&self, kind: usize) -> bool {
+        self.listeners.values().any(|(other, _)| *other == kind)
+    }
+
     fn is_after_fault(&self, time: Instant) -> bool {
         self.first_fault.is_some_and(|fault| time >= fault)
     }
@@ -136,7 +151,11 @@ impl Pulses {
     pub(super) fn rhythm(&self, kind: usize) -> Option<Rhythm> {
         let signs = self.kinds.get(&kind).filter(|signs| !self.is_after_fault(signs.first))?;
         if signs.listens {
-            return Some(Rhythm::Listener);
+            // A greeting waits once for its answers, and again only when a fault has made its caller reconnect.
+            let had_ended = |pause: &Range<Instant>| {
+                !self.is_after_fault(pause.start + PAUSE_MIN) && self.is_after_fault(pause.end)
+            };
+            return (!signs.first_pause.as_ref().is_some_and(had_ended)).then_some(Rhythm::Listener);
         }
         // Retries after a fault are regular too, so the even beats must begin before it.
         self.timer(signs, signs.beats.iter().take_while(|&&beat| !self.is_after_fault(beat)).count())
@@ -152,14 +171,13 @@ impl Pulses {
     pub(super) fn pulse(&self, kind: usize, call: RemoteCall) -> Option<Pulse> {
         let signs =
             self.kinds.get(&kind).filter(|signs| signs.listens || !call.is_setup && !call.is_pushed)?;
-        let is_listening = self.listeners.values().any(|(other, _)| *other == kind);
         Some(Pulse {
             call,
             rhythm: self.rhythm(kind),
             is_regular: signs.listens || self.timer(signs, signs.beats.len()).is_some(),
             is_new: self.is_after_fault(signs.first),
             age: signs.first.elapsed(),
-            silence: if is_listening { Duration::ZERO } else { signs.last.elapsed() },
+            silence: if self.is_listening(kind) { Duration::ZERO } else { signs.last.elapsed() },
             is_restarted: self.last_start.is_some_and(|start| start > signs.last),
         })
     }
@@ -198,7 +216,7 @@ mod tests {
         let zero = Instant::now();
         let at = |ms| zero + Duration::from_millis(ms);
         let beats = Vec::from_iter(times.into_iter().map(at));
-        let signs = Signs { first: beats[0], last: beats[beats.len() - 1], beats, listens: false };
+        let signs = Signs { last: beats[beats.len() - 1], beats: beats.clone(), ..Signs::new(beats[0]) };
         let pulses = Pulses {
             kinds: [(0, signs)].into(),
             clients_began: Some(at(10_000)),
@@ -229,6 +247,23 @@ mod tests {
         pulses.add(2, (2, 1), Some(Listening::NoMore));
         pulses.close(1);
         assert_eq!([0, 1, 2].map(|kind| pulses.rhythm(kind)), [Some(Rhythm::Listener), None, None]);
+    }
+
+    #[test]
+    fn a_listener_is_no_loop_if_it_had_ended_before_the_fault_and_never_returned_by_itself() {
+        let zero = Instant::now();
+        let at = |ms| zero + Duration::from_millis(ms);
+        let is_loop = |pause: Range<u64>| {
+            let first_pause = Some(at(pause.start)..at(pause.end));
+            let signs = Signs { listens: true, first_pause, ..Signs::new(zero) };
+            let pulses =
+                Pulses { kinds: [(0, signs)].into(), first_fault: Some(at(5_000)), ..Pulses::default() };
+            pulses.rhythm(0).is_some()
+        };
+        assert_eq!(
+            [1_000..6_000, 1_000..3_000, 4_900..6_000, 5_500..7_000].map(is_loop),
+            [false, true, true, true]
+        );
     }
 
     #[test]
