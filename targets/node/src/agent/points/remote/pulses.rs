@@ -85,9 +85,10 @@ impl Pulses {
 
     pub(super) fn add(&mut self, kind: usize, number: CallNumber, listening: Option<Listening>) {
         let now = Instant::now();
-        let is_listening = self.is_listening(kind);
+        let was_quiet = |signs: &Signs| signs.listens && now - signs.last >= PAUSE_MIN;
+        let has_paused = self.kinds.get(&kind).is_some_and(was_quiet) && !self.is_listening(kind);
         let signs = self.kinds.entry(kind).or_insert_with(|| Signs::new(now));
-        if signs.listens && !is_listening && now - signs.last >= PAUSE_MIN {
+        if has_paused {
             signs.first_pause.get_or_insert(signs.last..now);
         }
         if now - signs.last >= BETWEEN_BEATS && signs.beats.len() < BEATS_MAX {
